@@ -225,11 +225,19 @@ class Files(unittest.TestCase):
     def test_a_hook_need_not_be_defined_with_def(self):
         source = "from operator import neg\nsort_values_by = neg\nmap_final = lambda: [(0, 9)]\n"
         source += "def map(line): yield 0, int(line)\ndef reduce(key, values): yield list(values)"
-        self.assertEqual(run(self.write(source), ["1", "2"]), [[9, 2, 1]])
+        path = self.write(source)
+        self.assertEqual(run(path, ["1", "2"]), [[9, 2, 1]])
+        self.assertIn("sort_values_by", describe.describe(path)[0]["functions"])
 
     def test_a_second_pass_behind_a_slice_is_an_error(self):
         source = "from itertools import islice\ndef map(line): yield 0, 1\n"
         source += "def reduce(key, values):\n first = list(islice(values, 9))\n yield sum(values)"
+        with self.assertRaisesRegex(JobError, "reads its values twice"):
+            run(self.write(source), ["1"])
+
+    def test_a_slice_behind_a_whole_pass_is_an_error(self):
+        source = "from itertools import islice\ndef map(line): yield 0, 1\n"
+        source += "def reduce(key, values):\n total = sum(values)\n yield list(islice(values, 9))"
         with self.assertRaisesRegex(JobError, "reads its values twice"):
             run(self.write(source), ["1"])
 

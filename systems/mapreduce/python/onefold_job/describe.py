@@ -10,7 +10,17 @@ import sys
 from . import pipe
 from .errors import explain
 from .stages import Stage, rounds_of, stages_of
-from .steps import FUNCTIONS, HOOKS, PATH_VARIABLE, check_functions, functions_of, load
+from .steps import (
+    FUNCTIONS,
+    HOOKS,
+    PATH_VARIABLE,
+    check_functions,
+    functions_of,
+    load,
+    warn_of_used_hook,
+)
+
+HOOK_NAMES = {*HOOKS, *HOOKS.values()}
 
 
 def plain_functions(path: str) -> set[str] | None:
@@ -21,6 +31,8 @@ def plain_functions(path: str) -> set[str] | None:
     with open(path, "rb") as file:
         tree = ast.parse(file.read(), path)
     compile(tree, path, "exec", dont_inherit=True)
+    names = [node for node in ast.walk(tree) if isinstance(node, ast.Name)]
+    used = {node.id for node in names if isinstance(node.ctx, ast.Load)}
     defined: set[str] = set()
     for statement in tree.body:
         if isinstance(statement, (ast.FunctionDef, ast.ClassDef)):
@@ -29,12 +41,13 @@ def plain_functions(path: str) -> set[str] | None:
         bound = {bound_name(node) for node in ast.walk(statement)}
         if isinstance(statement, ast.Assign) and getattr(statement.value, "id", "") in defined:
             defined |= bound
-        elif bound & {"*", "steps", *FUNCTIONS}:
+        elif bound & {"*", "steps", *FUNCTIONS, *(HOOK_NAMES - used)}:
             return None
-    used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
     attributes = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
     if "inputs" in map(bound_name, ast.walk(tree)) and "Input" in used | attributes:
         return None
+    for name in sorted(HOOK_NAMES & defined & used):
+        warn_of_used_hook(name)
     hooks = {name for name, other in HOOKS.items() if {name, other} & (defined - used)}
     return defined & set(FUNCTIONS) | hooks
 

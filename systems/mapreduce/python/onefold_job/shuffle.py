@@ -6,9 +6,10 @@ import pickle
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from itertools import chain, groupby, islice, repeat
 from operator import itemgetter
-from types import FrameType, GeneratorType
+from types import CodeType, GeneratorType
 from typing import Any, Callable
 
 from . import keys
@@ -27,6 +28,9 @@ SLICE_PAIRS = 4096
 RECORD_VALUES_MAX = 1024
 
 _BY_ENCODING = object()
+
+# A place in the job: its function, the offset of its instruction, and its line.
+Site = tuple[CodeType, int, int]
 
 
 def pickled(value: object) -> bytes:
@@ -65,24 +69,34 @@ class Values:
     def __init__(self, values: Iterator[Any]) -> None:
         self._end: Any = _nothing()
         self._values = chain(values, self._end)
+        self._reader: Site | None = None
 
     def __iter__(self) -> Iterator[Any]:
+        caller = sys._getframe(1)
+        site = caller.f_code, caller.f_lasti, caller.f_lineno
         # A loop that takes slices until one is empty has to ask once more at the end.
-        if self._end.gi_frame is None and not _takes_a_slice(sys._getframe(1)):
+        if self._end.gi_frame is None and not (_slices(site) and _slices(self._reader or site)):
             raise JobError("it reads its values twice; begin with `values = list(values)`")
+        self._reader = site
         return self._values
 
     def __next__(self) -> Any:
         return next(self._values)
 
 
-def _takes_a_slice(caller: FrameType) -> bool:
-    if "islice" not in caller.f_code.co_names:
+@lru_cache
+def _slices(site: Site) -> bool:
+    """Whether a call is one of islice. Before Python 3.11, only its line is known."""
+    code, offset, line_number = site
+    if "islice" not in code.co_names:
         return False
     import linecache
 
-    line = linecache.getline(caller.f_code.co_filename, caller.f_lineno)
-    return not line or "islice" in line
+    text = linecache.getline(code.co_filename, line_number).encode()
+    positions = getattr(code, "co_positions", tuple)()
+    _, _, column, _ = next(islice(positions, offset // 2, None), (None,) * 4)
+    callee = text if column is None else text[column:].partition(b"(")[0]
+    return not text or b"islice" in callee
 
 
 def _nothing() -> Iterator[Any]:

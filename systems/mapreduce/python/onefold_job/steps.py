@@ -131,11 +131,13 @@ def is_hook(module: ModuleType, name: str) -> bool:
     if not is_used(module, name):
         return True
     if "steps" not in vars(module):
-        advice = "if it is meant as a hook, list a Step that has it"
-        print(
-            f"warning: the job uses `{name}`, so nothing else calls it; {advice}", file=sys.stderr
-        )
+        warn_of_used_hook(name)
     return False
+
+
+def warn_of_used_hook(name: str) -> None:
+    advice = "if it is meant as a hook, list a Step that has it"
+    print(f"warning: the job uses `{name}`, so nothing else calls it; {advice}", file=sys.stderr)
 
 
 def is_unused_function(module: ModuleType, name: str) -> bool:
