@@ -22,7 +22,7 @@ fn files_come_with_a_program_and_never_replace_what_it_has_written() {
     fs::create_dir_all(local("site/static")).expect("writable");
     write("site/notes.txt", "first ");
     write("site/static/page", "old");
-    let mut cluster = LocalCluster::start(&folder.path().join("cluster"), 3);
+    let mut cluster = LocalCluster::start(folder.path(), 3);
     let port = (cluster.base_port() + 60).to_string();
     let files = format!("--files={}", local("site"));
     cluster.must(&["service", "deploy", &module, "--name", "handler", "--port", &port, &files]);
