@@ -93,14 +93,13 @@ pub(super) fn step(
 ) -> Result<Vec<Output>, Fault> {
     let context = turn.step_context();
     let mut outputs = Vec::new();
-    let stepped = match fault {
-        Some(reason) => process.recover(input, reason, context, &mut outputs),
-        None => {
-            let mut timing = turn.timing();
-            let stepped = process.step(input, context, &mut timing, &mut outputs);
-            turn.record(&timing);
-            stepped
-        }
+    let stepped = if let Some(reason) = fault {
+        process.recover(input, reason, context, &mut outputs)
+    } else {
+        let mut timing = turn.timing();
+        let stepped = process.step(input, context, &mut timing, &mut outputs);
+        turn.record(&timing);
+        stepped
     };
     for output in &outputs {
         if let Output::Log(line) = output {

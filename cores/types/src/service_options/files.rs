@@ -37,6 +37,7 @@ impl core::fmt::Display for FileSetId {
 /// What a path holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum FileContent {
     /// A directory. It comes before what is in it.
     Directory,

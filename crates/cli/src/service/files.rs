@@ -137,6 +137,7 @@ impl TreeWriter {
                     .context("its beginning is missing")?
                     .write_all_at(&bytes, offset)?;
             }
+            _ => bail!("it is of a kind that this program does not know; upgrade the program"),
         }
         Ok(())
     }

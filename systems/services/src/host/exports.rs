@@ -69,9 +69,9 @@ fn next_page(export: &mut Export) -> FileSet {
     {
         page_bytes += ENTRY_BYTES + path.len();
         page_bytes += match &content {
-            FileContent::Directory => 0,
             FileContent::Link(target) => target.len(),
             FileContent::Part { bytes, .. } => bytes.len(),
+            _ => 0,
         };
         entries.push((path, content));
     }
