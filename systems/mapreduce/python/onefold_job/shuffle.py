@@ -93,7 +93,7 @@ def _slices(site: Site) -> bool:
     import linecache
 
     text = linecache.getline(code.co_filename, line_number).encode()
-    positions = getattr(code, "co_positions", tuple)()
+    positions: Iterable[Any] = getattr(code, "co_positions", tuple)()
     _, _, column, _ = next(islice(positions, offset // 2, None), (None,) * 4)
     callee = text if column is None else text[column:].partition(b"(")[0]
     return not text or b"islice" in callee

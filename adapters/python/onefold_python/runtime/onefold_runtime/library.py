@@ -22,7 +22,7 @@ zipfile""".split()
 LEFT_OUT = {"idlelib", "site-packages", "test", "tkinter", "turtledemo"}
 
 
-class EmbeddedLibrary(MetaPathFinder, SourceLoader):
+class EmbeddedLibrary(MetaPathFinder, SourceLoader):  # type: ignore[misc]
     def __init__(self, top: Path) -> None:
         self.paths: dict[str, str] = {}
         self.sources: dict[str, bytes] = {}
