@@ -1,7 +1,7 @@
 //! The best targets for a copy, found without looking at every node for every chunk.
 //!
-//! A chunk wants the best node in a zone that it has no replica in, else in such a rack, else any.
-//! It has only a few replicas, so that node is among the first of the best few zones and racks.
+//! A chunk wants the best node of the zones that have the fewest of its replicas, and there of such racks.
+//! It has only a few replicas, so that node is among the first of the best few racks of the best few zones.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -11,13 +11,9 @@ use onefold_files_api::storage::Code;
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{Distance, Locations, NodeId};
 
-/// One more than the zones, racks or nodes that a chunk's replicas can rule out. For a while a chunk
-/// may have a replica too many.
-const BEST: usize = CHUNK_REPLICAS + 2;
+/// The nodes that a chunk rules out as targets. For a while it may have a replica too many.
+const HOLDERS_MAX: usize = CHUNK_REPLICAS + 1;
 const BEST_FOR_FRAGMENTS: usize = (Code::DATA_MAX + Code::PARITY_MAX) as usize + 1;
-
-/// Nodes that are listed of each zone and rack: the first may hold the replica that is to go.
-const BEST_OF_GROUP: usize = 2;
 
 /// A node's zone and rack, each named by one node that stands there.
 #[derive(Clone, Copy, Debug)]
@@ -97,9 +93,15 @@ impl Groups {
         self.heads.extend(members.first().map(|head| (*head, group)));
     }
 
-    fn best(&self) -> impl Iterator<Item = &Rank> {
-        let groups = self.heads.values().take(BEST);
-        groups.flat_map(|group| self.members[group].iter().take(BEST_OF_GROUP))
+    /// The groups among which a chunk with so many holders in them finds its best target.
+    fn best(&self, holders: usize) -> impl Iterator<Item = &NodeId> {
+        self.heads.values().take(holders + 1)
+    }
+
+    /// How many of the holders the chosen group can have. It has a replica that stays only if each other group has
+    /// a holder; the replica that is to go may be anywhere.
+    fn holders_of_chosen(&self, holders: usize) -> usize {
+        (holders + 1).saturating_sub(self.heads.len()).max(1)
     }
 }
 
@@ -110,6 +112,7 @@ pub(super) struct Ranking {
     all: BTreeSet<Rank>,
     zones: Groups,
     racks: Groups,
+    racks_by_zone: BTreeMap<NodeId, Groups>,
     shortlist: Vec<NodeId>,
 }
 
@@ -152,11 +155,21 @@ impl Ranking {
         self.all.insert(rank);
         self.zones.replace(domain.zone, old, rank);
         self.racks.replace(domain.rack, old, rank);
+        self.racks_by_zone.entry(domain.zone).or_default().replace(domain.rack, old, rank);
     }
 
     fn list(&mut self) {
-        let best = self.all.iter().take(BEST).chain(self.zones.best()).chain(self.racks.best());
-        self.shortlist = best.collect::<BTreeSet<_>>().into_iter().map(|rank| rank.node).collect();
+        // The best of all serve a chunk for which the best place is busy or full.
+        let mut best: BTreeSet<&Rank> = self.all.iter().take(HOLDERS_MAX + 1).collect();
+        let in_zone = self.zones.holders_of_chosen(HOLDERS_MAX);
+        for zone in self.zones.best(HOLDERS_MAX) {
+            let racks = &self.racks_by_zone[zone];
+            let in_rack = racks.holders_of_chosen(in_zone);
+            for rack in racks.best(in_zone) {
+                best.extend(racks.members[rack].iter().take(in_rack + 1));
+            }
+        }
+        self.shortlist = best.into_iter().map(|rank| rank.node).collect();
     }
 }
 
@@ -170,12 +183,12 @@ mod tests {
     proptest! {
         #[test]
         fn the_shortlist_has_the_node_that_a_look_at_all_would_find(
-            places in vec((0..7, 0..3), 40),
-            zones in 1..8,
+            places in vec((0..7, 0..8), 40),
+            (zones, racks) in (1..8, 1..9),
             changes in vec((1..=40_u64, 0..5_u64), 60),
             replicas in vec(1..=40_u64, 1..=4),
         ) {
-            let places = places.iter().map(|(zone, rack)| format!("{}/{rack}", zone % zones));
+            let places = places.iter().map(|(zone, rack)| format!("{}/{}", zone % zones, rack % racks));
             let places: Vec<_> = places.collect();
             let places: Vec<_> = places.iter().map(String::as_str).collect();
             let locations = Arc::new(Locations::of(&places));
@@ -194,7 +207,7 @@ mod tests {
                 locations.farthest(&replicas[1..], &free)
             };
             prop_assert_eq!(find(ranking.shortlist()), find(&all));
-            prop_assert!(ranking.shortlist().len() <= BEST + 2 * BEST * BEST_OF_GROUP);
+            prop_assert!(ranking.shortlist().len() <= 5 * (HOLDERS_MAX + 1));
         }
     }
 }
