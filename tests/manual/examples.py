@@ -33,7 +33,7 @@ BLOCK = re.compile(
     re.DOTALL | re.MULTILINE,
 )
 FILE = re.compile(r"^<!-- file: (\S+) -->\n```\w+\n(.*?)^```$", re.DOTALL | re.MULTILINE)
-OPTIONS = {"own cluster", "numbers vary", "long", "in a clone", "keycloak"}
+OPTIONS = {"own cluster", "numbers vary", "long", "in a clone", "keycloak", "python clients"}
 END = "\x1e"
 # Times, durations, rates, and what is random or hashed: ids, keys and tokens.
 VARYING = re.compile(
@@ -60,12 +60,13 @@ CLUSTER = """onefold dev --data-dir /tmp/onefold >/tmp/dev.log 2>&1 &
 until [ -e /tmp/onefold/dev.json ]; do kill -0 $! || { cat /tmp/dev.log; exit 1; }; sleep 0.1; done
 export AWS_ACCESS_KEY_ID=onefold AWS_SECRET_ACCESS_KEY=onefold-secret AWS_DEFAULT_REGION=us-east-1
 """
-# What a page with this option tells its reader to have in the working directory.
+# What a page with this option tells its reader to have at hand.
 SUPPLIES = {
     "in a clone": 'ln -s "$ROOT"/{crates,examples,packaging} .\n',
     "keycloak": """ln -s "$ROOT"/examples/sign-on/corp-realm.json .
 ln -s "$ROOT"/target/tools/keycloak/*.tar.gz keycloak-26.tar.gz
 """,
+    "python clients": '. "$ROOT"/target/tools/recipes/bin/activate\n',
 }
 # The reader opens the link that `onefold login --provider` prints, and signs in as Ann.
 SIGN_IN = """ 2>&1 | while read -r verb link rest; do
