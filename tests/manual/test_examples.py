@@ -18,7 +18,6 @@ WITHOUT_EXAMPLE = {
     "services/frameworks.md": "needs pip and npm; tests/services/test_frameworks.py does the same",
     "services/programming.md": "needs cargo; cluster/services_page.rs runs its commands",
     "deletions.md": "a list for look-up",
-    "files/mount-details.md": "a list for look-up",
     "flags.md": "generated from --help",
     "glossary.md": "a list for look-up",
     "kv/compatibility.md": "a list for look-up",
