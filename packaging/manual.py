@@ -1,7 +1,8 @@
-"""Builds the manual's site in target/manual/site, and checks its links. Needs mdbook and lychee.
+"""Builds the manual's two books, and checks their links. Needs mdbook and lychee.
 
-The pages link to files all over the repository. So the site's sources are a copy of what the pages
-reach, each file at its path in the repository, and no link has to be rewritten.
+The user's book goes to target/manual/site, and the developer's to development/ in that folder.
+The pages link to files all over the repository. So a book's sources are a copy of what its pages
+reach, each file at its path in the repository, and only links into the other book are rewritten.
 """
 
 from __future__ import annotations
@@ -11,15 +12,37 @@ import re
 import shutil
 import subprocess
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-BOOK = ROOT / "target/manual"
-SOURCES = BOOK / "src"
-CONTENTS = Path("docs/SUMMARY.md")
+BUILD = ROOT / "target/manual"
+SITE = BUILD / "site"
 DECISIONS = Path("docs/decisions")
-LINK = re.compile(r"\]\(([^)#:]+)(#[^)]*)?\)")
+# The words of the user's book, as `wc -w` counts them, without the generated page of flags.
+USER_WORDS_MAX = 80_000
+FLAGS = Path("docs/flags.md")
+LINK = re.compile(r"\]\((?P<file>[^)#:]+)(?P<anchor>#[^)]*)?\)")
 CODE = re.compile(r"^ *```.*?^ *```|`[^`]*`", re.DOTALL | re.MULTILINE)
+CODE_OR_LINK = re.compile(f"{CODE.pattern}|{LINK.pattern}", CODE.flags)
+
+
+@dataclass(frozen=True)
+class Book:
+    name: str
+    contents: Path
+    # Where the book stands within the site.
+    folder: Path
+
+    def source(self, path: Path) -> Path:
+        """Where a file of this book is staged; its folder is made."""
+        staged = BUILD / self.name / "src" / path
+        staged.parent.mkdir(parents=True, exist_ok=True)
+        return staged
+
+
+USERS = Book("user", Path("docs/SUMMARY.md"), Path("."))
+DEVELOPERS = Book("developer", Path("docs/DEVELOPMENT.md"), Path("development"))
 
 
 def target_of(page: Path, link: str) -> Path:
@@ -33,16 +56,6 @@ def links(page: Path) -> list[Path]:
 
 def title(page: Path) -> str:
     return next(line[2:] for line in page.read_text().splitlines() if line.startswith("# "))
-
-
-def write(path: Path, text: str) -> None:
-    (SOURCES / path).parent.mkdir(parents=True, exist_ok=True)
-    (SOURCES / path).write_text(text)
-
-
-def copy(path: Path) -> None:
-    (SOURCES / path).parent.mkdir(parents=True, exist_ok=True)
-    shutil.copyfile(path, SOURCES / path)
 
 
 def files_in(folder: Path) -> list[Path]:
@@ -65,67 +78,124 @@ def reachable(start: list[Path]) -> set[Path]:
     return reached
 
 
-def write_listing(folder: Path) -> None:
+def address(target: Path, page: Path, book: Book, user_pages: set[Path]) -> Path:
+    """The link from a page of this book to a target. Each book has its own copy of other files."""
+    home = book
+    if target in user_pages:
+        home = USERS
+    elif target.suffix == ".md" or target.is_dir():
+        home = DEVELOPERS
+    return Path(os.path.relpath(home.folder / target, book.folder / page.parent))
+
+
+def stage_page(page: Path, book: Book, user_pages: set[Path]) -> None:
+    def relink(found: re.Match[str]) -> str:
+        if not found["file"]:
+            return found[0]
+        link = address(target_of(page, found["file"]), page, book, user_pages)
+        return f"]({link}{found['anchor'] or ''})"
+
+    book.source(page).write_text(CODE_OR_LINK.sub(relink, page.read_text()))
+
+
+def stage_listing(folder: Path, user_pages: set[Path]) -> None:
     """What a link to a folder shows: its files, as a code host would list them."""
+    index = folder / "index.html"
     items = []
     for path in files_in(folder):
-        name = path.relative_to(folder)
-        address = name.with_suffix(".html") if name.suffix == ".md" else name
-        items.append(f'<li><a href="{address}">{name}</a></li>')
+        link = address(path, index, DEVELOPERS, user_pages)
+        link = link.with_suffix(".html") if link.suffix == ".md" else link
+        items.append(f'<li><a href="{link}">{path.relative_to(folder)}</a></li>')
     head = f'<!doctype html><meta charset="utf-8"><title>{folder}</title><h1>{folder}</h1>'
-    write(folder / "index.html", f"{head}<ul>{''.join(items)}</ul>")
+    DEVELOPERS.source(index).write_text(f"{head}<ul>{''.join(items)}</ul>")
 
 
 def chapter(heading: str, index: Path, pages: list[Path]) -> str:
-    """Writes a page that lists others, and returns their lines for the contents."""
+    """Writes a page of the developer's book that lists others, and returns their contents."""
     items = [f"- [{title(page)}]({os.path.relpath(page, index.parent)})" for page in pages]
-    write(index, "\n".join([f"# {heading}", "", *items]))
+    DEVELOPERS.source(index).write_text("\n".join([f"# {heading}", "", *items]))
     return f"- [{heading}]({index})\n" + "".join(f"  - [{title(page)}]({page})\n" for page in pages)
 
 
-def stage() -> None:
-    decisions = sorted(DECISIONS.glob("*.md"))
-    listed = {CONTENTS, *links(CONTENTS), *decisions}
-    unlisted = sorted(map(str, set(Path("docs").rglob("*.md")) - listed))
-    if unlisted:
-        sys.exit(f"{CONTENTS} lacks these pages; add a line for each: {', '.join(unlisted)}")
+def contents_of(book: Book) -> str:
+    text = book.contents.read_text()
+    return LINK.sub(lambda link: f"]({target_of(book.contents, link['file'])})", text)
 
-    reached = reachable(list(listed))
-    for path in reached - {CONTENTS, DECISIONS}:
-        if path.is_dir():
-            write_listing(path)
-        else:
-            copy(path)
 
-    # Decisions, and the pages that stand beside code, need no entry of their own.
-    others = sorted(path for path in reached - listed if path.suffix == ".md")
-    contents = LINK.sub(lambda link: f"]({target_of(CONTENTS, link[1])})", CONTENTS.read_text())
-    contents += chapter("Decisions", DECISIONS / "index.md", decisions)
-    contents += chapter("Benchmarks and test suites", Path("beside-code.md"), others)
-    write(Path("SUMMARY.md"), contents)
+def stage_contents(book: Book, contents: str) -> None:
+    book.source(Path("SUMMARY.md")).write_text(contents)
     # On the site, the contents are the side bar of every page.
     redirect = '<meta http-equiv="refresh" content="0; url=../index.html">'
-    write(CONTENTS.with_suffix(".html"), redirect)
+    book.source(book.contents.with_suffix(".html")).write_text(redirect)
+
+
+def check_length(user_pages: set[Path]) -> None:
+    words = sum(len(page.read_text().split()) for page in user_pages - {FLAGS})
+    if words > USER_WORDS_MAX:
+        sys.exit(
+            f"the user's book has {words:,} words, and may have {USER_WORDS_MAX:,}; "
+            "shorten it, or move mechanisms and rare cases to the developer's book"
+        )
+    print(f"the user's book has {words:,} of at most {USER_WORDS_MAX:,} words")
+
+
+def stage(user_pages: set[Path]) -> None:
+    decisions = sorted(DECISIONS.glob("*.md"))
+    listed = {*user_pages, DEVELOPERS.contents, *links(DEVELOPERS.contents), *decisions}
+    unlisted = sorted(map(str, set(Path("docs").rglob("*.md")) - listed))
+    if unlisted:
+        books = f"{USERS.contents} or {DEVELOPERS.contents}"
+        sys.exit(f"add a line to {books} for each of these pages: {', '.join(unlisted)}")
+
+    reached = reachable(list(listed))
+    linked_by_users = {path for page in user_pages for path in links(page)}
+    for path in reached - {USERS.contents, DEVELOPERS.contents, DECISIONS}:
+        if path.is_dir():
+            stage_listing(path, user_pages)
+        elif path.suffix == ".md":
+            stage_page(path, USERS if path in user_pages else DEVELOPERS, user_pages)
+        else:
+            shutil.copyfile(path, DEVELOPERS.source(path))
+            if path in linked_by_users:
+                shutil.copyfile(path, USERS.source(path))
+
+    stage_contents(USERS, contents_of(USERS))
+    # Decisions, and the pages that stand beside code, need no entry of their own.
+    others = sorted(path for path in reached - listed if path.suffix == ".md")
+    all_decisions = chapter("Decisions", DECISIONS / "index.md", decisions)
+    contents = contents_of(DEVELOPERS).replace(f"- [Decisions]({DECISIONS})\n", all_decisions)
+    contents += chapter("Benchmarks and test suites", Path("beside-code.md"), others)
+    stage_contents(DEVELOPERS, contents)
+
+
+def build(book: Book) -> None:
+    shutil.copyfile("packaging/book.toml", BUILD / book.name / "book.toml")
+    # A warning means that text is lost, as when <name> is taken for an HTML tag.
+    environment = {**os.environ, "MDBOOK_LOG": "warn"}
+    environment["MDBOOK_BOOK__TITLE"] = f"Onefold: the {book.name}'s book"
+    if book == USERS:
+        # The chapters that book.toml keeps out of the search are all in the other book.
+        environment["MDBOOK_OUTPUT__HTML__SEARCH__CHAPTER"] = "{}"
+    command = ["mdbook", "build", str(BUILD / book.name), "--dest-dir", str(SITE / book.folder)]
+    built = subprocess.run(command, env=environment, capture_output=True, text=True)
+    if built.returncode or built.stderr:
+        sys.exit(built.stderr or "mdbook failed")
 
 
 def main() -> None:
     os.chdir(ROOT)
-    shutil.rmtree(BOOK, ignore_errors=True)
-    stage()
-    shutil.copyfile("packaging/book.toml", BOOK / "book.toml")
-    # A warning means that text is lost, as when <name> is taken for an HTML tag.
-    environment = {**os.environ, "MDBOOK_LOG": "warn"}
-    built = subprocess.run(
-        ["mdbook", "build", BOOK], env=environment, capture_output=True, text=True
-    )
-    if built.returncode or built.stderr:
-        sys.exit(built.stderr or "mdbook failed")
-    site = BOOK / "site"
+    shutil.rmtree(BUILD, ignore_errors=True)
+    user_pages = {USERS.contents, *links(USERS.contents)}
+    stage(user_pages)
+    # mdBook empties its folder, so the outer book comes first.
+    build(USERS)
+    build(DEVELOPERS)
     check = "lychee --offline --include-fragments --no-progress --index-files index.html".split()
-    pages = [page for page in site.rglob("*.html") if page.name != "404.html"]
+    pages = [page for page in SITE.rglob("*.html") if page.name != "404.html"]
     if subprocess.run([*check, *pages]).returncode:
         sys.exit("the site has broken links")
-    print(site / "index.html")
+    check_length(user_pages)
+    print(SITE / "index.html")
 
 
 if __name__ == "__main__":
