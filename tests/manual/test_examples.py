@@ -17,16 +17,16 @@ WITHOUT_EXAMPLE = {
     "services.md": "needs pip; tests/services/test_frameworks.py deploys its application",
     "services/frameworks.md": "needs pip and npm; tests/services/test_frameworks.py does the same",
     "services/programming.md": "needs cargo; cluster/services_page.rs runs its commands",
-    "deletions.md": "a list for look-up",
+    "compose.md": "needs Docker; tests/packaging/compose.py runs its nodes as processes",
+    "deploy.md": "needs three machines with systemd",
     "flags.md": "generated from --help",
     "glossary.md": "a list for look-up",
     "kv/compatibility.md": "a list for look-up",
     "limits.md": "a list for look-up",
     "s3/compatibility.md": "a list for look-up",
     "sizing.md": "tables for planning, before a cluster exists",
-    "priorities.md": "automatic behaviour, which shows only under load",
-    "slow.md": "automatic behaviour, which shows only with a slow disk or node",
-    "time.md": "automatic behaviour, which shows only with wrong clocks",
+    "hardware.md": "advice for buying, before a cluster exists",
+    "recovery.md": "steps for a cluster that is damaged",
 }
 
 
@@ -56,7 +56,7 @@ def opens_with_example(page: Path) -> bool:
 class Pages(unittest.TestCase):
     def test_each_page_opens_with_an_example_or_has_a_reason(self) -> None:
         docs = ROOT / "docs"
-        for_users, _ = (docs / "SUMMARY.md").read_text().split("\n# Development\n")
+        for_users = (docs / "SUMMARY.md").read_text()
         names = re.findall(r"\]\((\w\S*\.md)\)", for_users)
         without = {name for name in names if not opens_with_example(docs / name)}
         self.assertEqual(without, set(WITHOUT_EXAMPLE))
