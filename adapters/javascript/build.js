@@ -14,6 +14,14 @@ world handler {
   include wasi:http/proxy@${WASI};
   import wasi:cli/environment@${WASI};
   import wasi:filesystem/preopens@${WASI};
+  import onefold:service/host@1.0.0;
+}
+
+package onefold:service@1.0.0 {
+  interface host {
+    enum state { open, left, stopped }
+    request-state: func() -> state;
+  }
 }`;
 
 /**
@@ -46,11 +54,14 @@ function main([source, output, ...flags]) {
     const entry = join(scratch, "entry.js");
     writeFileSync(
       entry,
-      `import application from ${JSON.stringify(application)};
-       import { handlerFor } from ${JSON.stringify(adapter)};
+      `import { handlerFor } from ${JSON.stringify(adapter)};
+       import application from ${JSON.stringify(application)};
        export const incomingHandler = handlerFor(application);`,
     );
-    const build = ["componentize", entry, "--bundle", "--wit", wit, "--out", resolve(output)];
+    const bundler = join(scratch, "bundler.mjs");
+    writeFileSync(bundler, "export default { external: [/^onefold:/] };");
+    const bundle = ["--bundle", "--bundle-config", bundler];
+    const build = ["componentize", entry, ...bundle, "--wit", wit, "--out", resolve(output)];
     const command = [join(jco, "dist/jco.js"), ...build, ...flags];
     return spawnSync(process.execPath, command, { stdio: "inherit" }).status ?? 1;
   } finally {

@@ -2,9 +2,11 @@
 
 /// <reference path="./wasi.d.ts" />
 
+import { requestState } from "onefold:service/host@1.0.0";
 import { getEnvironment } from "wasi:cli/environment@0.2.12";
 import { getDirectories } from "wasi:filesystem/preopens@0.2.12";
 import { Fields, OutgoingBody, OutgoingResponse, ResponseOutparam } from "wasi:http/types@0.2.12";
+import { endRequest, watch } from "./timers.js";
 
 /** @import { IncomingRequest, InputStream, OutputStream } from "wasi:http/types@0.2.12" */
 /** @typedef {{ waitUntil(work: Promise<unknown>): void, passThroughOnException(): void }} Context */
@@ -134,6 +136,15 @@ function write(stream, bytes) {
 }
 
 /**
+ * Ends the reading of a body that nobody takes. The source of a stopped request is not told, since it would run on.
+ * @param {ReadableStreamDefaultReader<Uint8Array>} reader
+ */
+async function giveUp(reader) {
+  if (requestState() === "left") await reader.cancel();
+  if (requestState() === "stopped") reader.releaseLock();
+}
+
+/**
  * A body that fails is dropped and not finished, so that the client's answer is cut off.
  * @param {ReadableStream<Uint8Array> | null} source
  * @param {OutgoingBody} body
@@ -141,15 +152,18 @@ function write(stream, bytes) {
 async function send(source, body) {
   const stream = body.write();
   const reader = source?.getReader();
+  const endWatch = watch(() => reader && giveUp(reader).catch(report));
   try {
     for (let piece; reader && !(piece = await reader.read()).done; ) {
       // The bytes of a request are of another realm, so `instanceof` would refuse them.
       if (!ArrayBuffer.isView(piece.value)) throw new TypeError("a body consists of bytes");
-      if (!write(stream, piece.value)) return await reader.cancel();
+      if (!write(stream, piece.value)) return await giveUp(reader);
     }
   } catch (error) {
-    report(error);
+    if (requestState() !== "stopped") report(error);
     return drop(stream, body);
+  } finally {
+    endWatch();
   }
   drop(stream);
   try {
@@ -157,6 +171,20 @@ async function send(source, body) {
   } catch {
     // An answer to HEAD is shorter than its Content-Length. The node cuts off any other that is.
   }
+}
+
+/**
+ * Waits for the work that outlasts an answer, unless the request is stopped.
+ * @param {Promise<unknown>[]} pending
+ */
+async function settle(pending) {
+  if (pending.length === 0) return;
+  let endWatch = () => {};
+  const stopped = new Promise((resolve) => {
+    endWatch = watch(() => requestState() === "stopped" && resolve(null));
+  });
+  await Promise.race([Promise.all(pending), stopped]);
+  endWatch();
 }
 
 /** @param {unknown} error */
@@ -200,7 +228,8 @@ export function handlerFor(application) {
       const body = outgoing.body();
       ResponseOutparam.set(out, { tag: "ok", val: outgoing });
       await send(response.body, body);
-      await Promise.all(pending);
+      await settle(pending);
+      endRequest();
       drop(input, incomingBody, incoming);
     },
   };

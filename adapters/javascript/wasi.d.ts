@@ -1,4 +1,8 @@
-// The parts of WASI 0.2 that the adapter uses, as jco binds them.
+// The parts of WASI 0.2 and of the node's own interface that the adapter uses, as jco binds them.
+
+declare module "onefold:service/host@1.0.0" {
+  export function requestState(): "open" | "left" | "stopped";
+}
 
 declare module "wasi:cli/environment@0.2.12" {
   export function getEnvironment(): [string, string][];

@@ -114,6 +114,17 @@ class AnyFramework(Deployed):
         self.assertEqual(int(self.get("/count")), before + 1)
         self.assertEqual(self.status()["running"]["faults"], faults)
 
+    def test_an_endless_loop_in_the_middle_of_an_answer_costs_only_that_answer(self):
+        self.service("set", "--compute-seconds=1")
+        self.addCleanup(self.service, "set", "--compute-seconds=30")
+        for _ in range(2):
+            with self.open("/spin") as spinning:
+                seen = int(spinning.read(8))
+                self.assertRaises((OSError, http.client.IncompleteRead), spinning.read)
+            self.assertEqual(int(self.get("/count")), seen + 1)
+        with self.open("/events") as events:
+            self.assertEqual(events.read(36), b"data: tick\n\n" * 3)
+
     def test_only_a_trusted_proxy_names_the_client(self):
         told = {"x-forwarded-for": "192.0.2.7", "x-forwarded-proto": "https"}
         self.assertEqual(self.get("/who", headers=told), b"127.0.0.1 http")
@@ -121,11 +132,20 @@ class AnyFramework(Deployed):
         until(lambda: self.get("/who", headers=told) == b"192.0.2.7 https")
 
 
-class Starlette(AnyFramework, unittest.TestCase):
+class EventLoop(AnyFramework):
+    def test_a_silent_stream_learns_that_its_client_has_left(self):
+        faults = self.status()["running"]["faults"]
+        with self.open("/quiet") as quiet:
+            self.assertEqual(quiet.read(5), b"begun")
+        self.get("/count")
+        self.assertEqual(self.status()["running"]["faults"], faults)
+
+
+class Starlette(EventLoop, unittest.TestCase):
     MODULE, FILES, PORT = "python-web", "starlette", BASE_PORT + 100
 
 
-class Hono(AnyFramework, unittest.TestCase):
+class Hono(EventLoop, unittest.TestCase):
     MODULE, FILES, PORT = "hono", "flask", BASE_PORT + 110
 
     def test_a_body_is_passed_on(self):
@@ -149,6 +169,12 @@ class Flask(AnyFramework, unittest.TestCase):
         self.assertEqual(self.get("/static/style.css"), b"p { color: green }\n")
         expected = hashlib.pbkdf2_hmac("sha256", b"sesame", b"salt", 20_000, 40)
         self.assertEqual(self.get("/hash").decode(), expected.hex())
+
+    def test_the_default_password_hash_of_werkzeug(self):
+        method, salt, key = self.get("/werkzeug").decode().split("$")
+        self.assertEqual(method, "scrypt:32768:8:1")
+        expected = hashlib.scrypt(b"sesame", salt=salt.encode(), n=32768, r=8, p=1, maxmem=1 << 26)
+        self.assertEqual(key, expected.hex())
 
     def test_a_client_leaves_a_stream_during_a_long_pause(self):
         before = int(self.get("/count"))

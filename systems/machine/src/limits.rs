@@ -106,6 +106,9 @@ pub const START_SLEEP_MS_MAX: u64 = 10_000;
 /// Traps in a row, without a connection to blame, after which a `main` has failed.
 pub const TRAPS_MAX: u32 = 3;
 
+/// Each of those tries has so many times the time of the one before, since it may only have been slow.
+pub(crate) const RETRY_TIME_FACTOR: u64 = 3;
+
 /// Milliseconds between those tries.
 pub(crate) const TRAP_RETRY_MS: u64 = 200;
 
@@ -123,3 +126,12 @@ impl Default for Limits {
         Self { memory_bytes: MEMORY_BYTES_DEFAULT, fuel_per_event: FUEL_PER_EVENT }
     }
 }
+
+/// Most bytes of a key that the node derives from a password.
+pub(crate) const DERIVED_KEY_BYTES_MAX: u64 = 1024;
+
+/// Most rounds of one PBKDF2. They take a few seconds, in which the program cannot be interrupted.
+pub(crate) const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
+
+/// Most bytes that one scrypt fills, in all its lanes. OWASP's settings fill 128 MiB at most.
+pub(crate) const SCRYPT_BYTES_MAX: u64 = 128 << 20;

@@ -3,7 +3,7 @@
 import { Hono } from "hono";
 import { setCookie } from "hono/cookie";
 import { etag } from "hono/etag";
-import { streamSSE } from "hono/streaming";
+import { stream, streamSSE } from "hono/streaming";
 import { readFile } from "onefold-fetch";
 
 let count = 0;
@@ -27,6 +27,19 @@ app.get("/events", (c) =>
       await stream.writeSSE({ data: "tick" });
       await stream.sleep(50);
     }
+  }),
+);
+app.get("/spin", (c) =>
+  stream(c, async (out) => {
+    await out.write(String(++count).padEnd(8));
+    await out.sleep(50);
+    for (;;);
+  }),
+);
+app.get("/quiet", (c) =>
+  stream(c, async (out) => {
+    await out.write("begun");
+    while (!out.aborted) await out.sleep(50);
   }),
 );
 app.get("/fail", () => {

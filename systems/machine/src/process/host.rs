@@ -27,7 +27,7 @@ pub(super) enum Slicing {
     /// The same, but between a connection's input and the next output only at a poll. So a request that never ends can
     /// be undone as a whole.
     BetweenRequests,
-    /// Nowhere, so that a start is undone as a whole.
+    /// Nowhere, so that a start is undone as a whole, and a handler that is stopped goes on at one of its own waits.
     Never,
 }
 

@@ -28,6 +28,7 @@ use crate::link::Outline;
 use crate::rewrite::Parts;
 use crate::scratch::Scratch;
 use crate::trusted::memory::Memories;
+use crate::wasi::preview2::REQUEST_STATE;
 use crate::wasi::{Version2, preview1};
 use crate::watchdog::Watchdog;
 
@@ -37,6 +38,8 @@ pub(crate) struct Template {
     kind: ProcessKind,
     is_preview1: bool,
     has_startup: bool,
+    /// It asks after each wait whether its request was stopped.
+    can_unwind: bool,
     allocators: usize,
 }
 
@@ -49,8 +52,9 @@ impl Template {
         watchdog: Arc<Watchdog>,
     ) -> wasmtime::Result<Self> {
         let Outline { kind, is_preview1, has_startup, imports, allocators } = outline;
+        let can_unwind = imports.iter().any(|import| import.name == REQUEST_STATE);
         let module = Prepared { linked: host::link(module, imports)?, parts, memories, watchdog };
-        Ok(Self { module, kind, is_preview1, has_startup, allocators })
+        Ok(Self { module, kind, is_preview1, has_startup, can_unwind, allocators })
     }
 }
 

@@ -22,11 +22,12 @@ impl WasiProcess {
                 self.busy_time = Duration::ZERO;
             }
             Phase::Handling { request, deadline_ms } if system.has_answer_begun() => {
-                // Many handlers give up when a write fails. This one gets another try in which none does.
-                if time_ms < deadline_ms && system.mute_answer(request) {
-                    let deadline_ms = deadline_ms.min(time_ms.saturating_add(HANDLER_GRACE_MS));
-                    self.schedule.phase = Phase::Handling { request, deadline_ms };
-                    self.schedule.has_yielded = true;
+                let grace_ends_ms = time_ms.saturating_add(HANDLER_GRACE_MS);
+                if self.template.can_unwind && system.stop_answer(request, reason) {
+                    self.try_again(request, grace_ends_ms);
+                } else if time_ms < deadline_ms && system.mute_answer(request) {
+                    // Many handlers give up when a write fails. In this try none does.
+                    self.try_again(request, deadline_ms.min(grace_ends_ms));
                 } else {
                     self.abandon(request, reason)?;
                 }
@@ -41,6 +42,14 @@ impl WasiProcess {
             Phase::New | Phase::Initializing | Phase::Main => self.fail(reason),
         }
         Ok(())
+    }
+
+    /// Has the handler go on from where it last waited.
+    fn try_again(&mut self, request: Number, deadline_ms: u64) {
+        self.schedule.phase = Phase::Handling { request, deadline_ms };
+        self.schedule.has_yielded = true;
+        self.schedule.busy_fuel = 0;
+        self.busy_time = Duration::ZERO;
     }
 
     /// Ends a call of the handler where it last waited. Its memory stays, since the client may have read of it.

@@ -10,7 +10,8 @@ use super::WasiProcess;
 use super::guest::{Entry, Outcome};
 use super::host::Slicing;
 use crate::limits::{
-    BUSY_EVENTS_MAX, HANDLER_GRACE_MS, HANDLER_STALL_MS_MAX, SLICES_PER_EVENT, START_SLEEP_MS_MAX,
+    BUSY_EVENTS_MAX, HANDLER_GRACE_MS, HANDLER_STALL_MS_MAX, RETRY_TIME_FACTOR, SLICES_PER_EVENT,
+    START_SLEEP_MS_MAX,
 };
 use crate::watchdog::{fuel_for, overrun};
 
@@ -125,9 +126,10 @@ impl WasiProcess {
     /// Runs the program, and adds up how long it has computed without a pause.
     fn run_timed(&mut self, time_ms: u64, timing: &mut Timing) -> Result<u64, Fault> {
         self.guest.system_mut().start_stopwatch(timing);
-        let used = self.run(time_ms, &timing.budget);
+        let budget = self.extended(&timing.budget);
+        let used = self.run(time_ms, &budget);
         let elapsed = self.guest.system_mut().stop_stopwatch(timing);
-        let Budget::Time { limit_ms, .. } = timing.budget else { return used };
+        let Budget::Time { limit_ms, .. } = budget else { return used };
         let is_busy = used.is_err() || self.schedule.busy_fuel > 0;
         self.busy_time = if is_busy { self.busy_time + elapsed } else { Duration::ZERO };
         if used.is_ok() && self.busy_time > Duration::from_millis(limit_ms) {
@@ -136,11 +138,23 @@ impl WasiProcess {
         used
     }
 
+    /// The budget of this try. Work that no request can be blamed for is never undone, so its time is better spent
+    /// than the memory lost.
+    fn extended(&self, budget: &Budget) -> Budget {
+        let mut budget = budget.clone();
+        if let Budget::Time { limit_ms, .. } = &mut budget {
+            *limit_ms *= RETRY_TIME_FACTOR.pow(self.schedule.traps);
+        }
+        budget
+    }
+
     fn slicing(&self) -> Slicing {
+        let may_be_stopped = self.template.can_unwind && self.guest.system().has_answer_begun();
         match (&self.schedule.status, self.template.kind) {
             _ if !self.is_version2() => Slicing::Anywhere,
             (ProcessStatus::Starting, _) => Slicing::Never,
             (_, ProcessKind::Command) => Slicing::BetweenRequests,
+            (_, ProcessKind::Handler) if may_be_stopped => Slicing::Never,
             (_, ProcessKind::Handler) => Slicing::Anywhere,
         }
     }
@@ -187,11 +201,13 @@ impl WasiProcess {
         let is_starting = self.is_starting() && self.guest.system().has_open_calls();
         let schedule = &mut self.schedule;
         let system = self.guest.system_mut();
-        schedule.traps = 0;
         schedule.has_yielded = matches!(outcome, Outcome::Yielded | Outcome::Polled);
         // An event loop that polls serves its other clients.
         let is_serving = is_version2 && outcome == Outcome::Polled && schedule.phase == Phase::Main;
         let is_busy = schedule.has_yielded && !system.step.has_taken_input && !is_serving;
+        if !(is_busy && is_version2) {
+            schedule.traps = 0;
+        }
         schedule.busy_fuel = if is_busy { schedule.busy_fuel.saturating_add(used) } else { 0 };
         let busy_fuel_max = match budget {
             Budget::Fuel => self.limits.fuel_per_event.saturating_mul(BUSY_EVENTS_MAX),

@@ -99,6 +99,15 @@ impl Bodies {
     }
 }
 
+/// What a handler can learn of its request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RequestState {
+    Open,
+    /// Its client is gone.
+    Left,
+    Stopped,
+}
+
 /// Writing.
 impl System {
     /// How many bytes may be written now. `None` if writing fails.
@@ -106,6 +115,7 @@ impl System {
         let Bodies { open, answer, .. } = &self.handles.bodies;
         let body = open.get(&id).filter(|body| body.state == BodyState::Open)?;
         match answer {
+            _ if self.answer_progress() == AnswerProgress::Stopped => None,
             Some(answer)
                 if answer.body == Some(id)
                     && !answer.is_head_only
@@ -275,6 +285,32 @@ impl System {
             self.set_answer_progress(AnswerProgress::Muted);
         }
         is_changed
+    }
+
+    pub(super) fn request_state(&self) -> RequestState {
+        let request = self.handles.bodies.answer.as_ref().map(|answer| answer.request);
+        let channel = request.and_then(|request| self.outside.channels.get(Peer::Client(request)));
+        if self.answer_progress() == AnswerProgress::Stopped {
+            RequestState::Stopped
+        } else if channel.is_some_and(|channel| channel.is_gone) {
+            RequestState::Left
+        } else {
+            RequestState::Open
+        }
+    }
+
+    /// Cuts off an answer that has begun, for a handler that is to unwind. False if that was tried before.
+    pub(crate) fn stop_answer(&mut self, request: Number, reason: &str) -> bool {
+        if self.answer_progress() == AnswerProgress::Stopped {
+            return false;
+        }
+        if self.request_state() == RequestState::Open {
+            self.step.outputs.push(Output::BreakOff(request, reason.to_owned()));
+        }
+        self.outside.channels.lose(request, true);
+        self.cancel_calls();
+        self.set_answer_progress(AnswerProgress::Stopped);
+        true
     }
 
     /// Cuts off an answer that has begun, for a handler that will not return.

@@ -93,6 +93,8 @@ pub(super) enum AnswerProgress {
     Begun,
     /// Its client is gone as well, and the handler is not told.
     Muted,
+    /// It was cut off for a fault, and the handler is told so that it can unwind.
+    Stopped,
 }
 
 /// What is forgotten after a step.

@@ -58,6 +58,19 @@ fn endless_work_costs_its_request_and_not_the_memory() {
 }
 
 #[test]
+fn work_that_no_request_can_be_blamed_for_gets_more_time_before_the_memory_is_lost() {
+    for mut driver in modules().map(Driver::start) {
+        let client = driver.connect();
+        assert_eq!(driver.say(client, "count\n"), "1");
+        driver.budget = seconds(1);
+        driver.say(client, "sleep persist\n");
+        driver.pass(3000);
+        driver.budget = seconds(240);
+        assert!(driver.say(client, "count\n").ends_with('2'));
+    }
+}
+
+#[test]
 fn another_thread_interrupts_a_computation() {
     let Some(mut driver) = modules().next().map(Driver::start) else { return };
     let client = driver.connect();

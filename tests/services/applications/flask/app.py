@@ -6,6 +6,7 @@ import sqlite3
 import time
 
 from flask import Flask, Response, redirect, render_template, request, session
+from werkzeug.security import generate_password_hash
 
 app = Flask(__name__)
 app.secret_key = os.environ["SECRET_KEY"]
@@ -80,6 +81,18 @@ def events():
     return Response(ticks(), mimetype="text/event-stream")
 
 
+@app.get("/spin")
+def spin():
+    def pieces():
+        yield next_count().ljust(8)
+        time.sleep(0.05)
+        while True:
+            print("still here", flush=True)
+            sum(range(1_000_000))
+
+    return Response(pieces())
+
+
 @app.get("/fail")
 def fail():
     raise ValueError("on purpose")
@@ -88,6 +101,11 @@ def fail():
 @app.get("/hash")
 def password_hash():
     return hashlib.pbkdf2_hmac("sha256", b"sesame", b"salt", 20_000, 40).hex()
+
+
+@app.get("/werkzeug")
+def default_hash():
+    return generate_password_hash("sesame")
 
 
 @app.get("/compute/<int:seconds>")

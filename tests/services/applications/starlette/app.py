@@ -36,7 +36,22 @@ async def ticks():
         await asyncio.sleep(0.05)
 
 
+async def spin(request):
+    yield str(next(request.state.counter)).ljust(8)
+    await asyncio.sleep(0.05)
+    while True:
+        pass
+
+
+async def quiet(request):
+    yield "begun"
+    while not await request.is_disconnected():
+        await asyncio.sleep(0.05)
+
+
 routes = [
+    Route("/spin", lambda request: StreamingResponse(spin(request))),
+    Route("/quiet", lambda request: StreamingResponse(quiet(request))),
     Route("/count", count),
     Route("/echo", echo, methods=["POST"]),
     Route("/who", lambda request: Response(f"{request.client.host} {request.url.scheme}")),

@@ -3,11 +3,11 @@
 import asyncio
 import inspect
 import sys
-import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 from urllib.parse import unquote
 
+from . import waiting
 from .exchange import ClientGone, Exchange
 
 Message = dict[str, Any]
@@ -27,12 +27,14 @@ class Loop(asyncio.BaseEventLoop):
     def __init__(self) -> None:
         super().__init__()
         self._selector = self
+        self.after_wait: Callable[[], None] = lambda: None
 
     def select(self, timeout: float | None) -> list[object]:
         if timeout is None:
             raise RuntimeError("it waits for another request, and a service has one at a time")
         if timeout:
-            time.sleep(timeout)
+            waiting.sleep(min(timeout, waiting.SLICE_SECONDS))
+            self.after_wait()
         return []
 
     def _process_events(self, events: list[object]) -> None:
@@ -57,8 +59,13 @@ class Connection:
         self.has_request = False
         self.ended = asyncio.Event()
 
+    def look_for_client(self) -> None:
+        if not waiting.has_client():
+            self.ended.set()
+
     async def receive(self) -> Message:
         if self.has_request:
+            self.look_for_client()
             await self.ended.wait()
             return {"type": "http.disconnect"}
         try:
@@ -133,6 +140,8 @@ class Server:
             "state": self.state.copy(),
         }
         connection = Connection(exchange)
+        self.loop.after_wait = connection.look_for_client
+        earlier_tasks = asyncio.all_tasks(self.loop)
         call = self.application(scope, connection.receive, connection.send)
         task = asyncio.ensure_future(call, loop=self.loop)
         try:
@@ -143,3 +152,7 @@ class Server:
                 raise
         finally:
             task.cancel()
+            if waiting.is_stopped():
+                # One of them has failed, and would do so again in the next request.
+                for begun in asyncio.all_tasks(self.loop) - earlier_tasks:
+                    begun.cancel()

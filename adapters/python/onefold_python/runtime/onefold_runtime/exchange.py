@@ -11,6 +11,8 @@ from componentize_py_types import Err, Ok
 from wit_world.imports import types as http
 from wit_world.imports.streams import InputStream, OutputStream, StreamError_Closed
 
+from .waiting import raise_if_stopped
+
 Headers = list[tuple[str, bytes]]
 
 # Only the node knows what holds for a connection, and WASI refuses these.
@@ -41,6 +43,8 @@ class RequestBody(io.RawIOBase):
                 if isinstance(error.value, StreamError_Closed):
                     break
                 raise ClientGone("the request's body was cut off") from None
+            finally:
+                raise_if_stopped()
         view[: len(data)] = data
         return len(data)
 
@@ -110,6 +114,7 @@ class Exchange:
                         writable.block()
             stream.blocking_flush()
         except Err:
+            raise_if_stopped()
             raise ClientGone("the client takes no more of the response") from None
 
     def __enter__(self) -> Self:

@@ -4,6 +4,7 @@ import hashlib
 import hmac
 import importlib
 import sys
+import time
 import zlib
 from collections.abc import Sequence
 from importlib.abc import MetaPathFinder, SourceLoader
@@ -11,6 +12,8 @@ from importlib.machinery import ModuleSpec
 from importlib.util import spec_from_loader
 from pathlib import Path
 from types import ModuleType
+
+from . import passwords, waiting
 
 # Frameworks import these, and a service starts sooner if it need not compile them.
 PRELOADED = """argparse ast base64 calendar contextvars csv dataclasses datetime decimal difflib
@@ -46,34 +49,6 @@ class EmbeddedLibrary(MetaPathFinder, SourceLoader):  # type: ignore[misc]
         return zlib.decompress(self.sources[path])
 
 
-def pbkdf2_hmac(
-    hash_name: str, password: bytes, salt: bytes, iterations: int, dklen: int | None = None
-) -> bytes:
-    """RFC 8018, section 5.2. Python has this function only with OpenSSL."""
-    if iterations < 1 or (dklen is not None and dklen < 1):
-        raise ValueError("the iterations and the length of a key must be greater than 0")
-    inner, outer = hashlib.new(hash_name), hashlib.new(hash_name)
-    key = (
-        hashlib.new(hash_name, password).digest() if len(password) > inner.block_size else password
-    )
-    inner.update(bytes(byte ^ 0x36 for byte in bytes(key).ljust(inner.block_size, b"\0")))
-    outer.update(bytes(byte ^ 0x5C for byte in bytes(key).ljust(inner.block_size, b"\0")))
-    length = dklen or inner.digest_size
-    derived = b""
-    while len(derived) < length:
-        number = len(derived) // inner.digest_size + 1
-        digest = hmac.digest(password, bytes(salt) + number.to_bytes(4), hash_name)
-        block = int.from_bytes(digest)
-        for _ in range(iterations - 1):
-            first, second = inner.copy(), outer.copy()
-            first.update(digest)
-            second.update(first.digest())
-            digest = second.digest()
-            block ^= int.from_bytes(digest)
-        derived += block.to_bytes(inner.digest_size)
-    return derived[:length]
-
-
 class MissingSsl(ModuleType):
     """Stands for `ssl`, which needs OpenSSL. Packages such as anyio import it without using it."""
 
@@ -90,9 +65,10 @@ class MissingSsl(ModuleType):
 
 
 def embed() -> None:
+    time.sleep = waiting.sleep  # type: ignore[assignment]
     for name in PRELOADED:
         importlib.import_module(name)
     # Behind the finder of files, so that a module of the application wins, as on any machine.
     sys.meta_path.append(EmbeddedLibrary(Path(hmac.__file__).parent))
     sys.modules["ssl"] = MissingSsl("ssl")
-    vars(hashlib).setdefault("pbkdf2_hmac", pbkdf2_hmac)
+    vars(hashlib).update(pbkdf2_hmac=passwords.pbkdf2_hmac, scrypt=passwords.scrypt)

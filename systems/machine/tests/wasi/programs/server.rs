@@ -69,6 +69,12 @@ fn serve(mut connection: &TcpStream, count: &mut u64) -> io::Result<()> {
                     }
                     write!(connection, "{}", began.elapsed().as_micros())?;
                 }
+                "persist" => {
+                    let began = Instant::now();
+                    while began.elapsed() < Duration::from_millis(1300) {
+                        black_box((0..20_000_u64).map(black_box).sum::<u64>());
+                    }
+                }
                 "hash" => write!(connection, "{}", (0..100_000_000_u64).map(black_box).sum::<u64>())?,
                 "line" => {
                     let mut line = String::new();
