@@ -1,7 +1,9 @@
-"""Times jobs in Python in turns with PySpark's RDDs, mrjob and pyarrow, and compares the results."""
+"""Times jobs in Python in turns with one plain process, PySpark, mrjob and pyarrow, and compares the results."""
 
 import argparse
+import json
 import os
+import random
 import shlex
 import sys
 import tempfile
@@ -16,6 +18,9 @@ from jobs import Work, measure
 COLUMNS = 30
 GROUP_ROWS = 125_000
 FILE_GROUPS = 8
+FILES = 4
+DISTINCT_ORDERS = 200_000
+CUSTOMERS = 50_000
 
 SOURCES = {
     "words_job": """
@@ -49,6 +54,36 @@ class Words(MRJob):
         yield word, str(sum(counts))
 if __name__ == "__main__":
     Words.run()
+""",
+    "orders_job": """
+def map(row):
+    if row["state"] != "cancelled":
+        yield (row["country"], row["day"]), (int(row["items"]), int(row["cents"]))
+def reduce(key, orders):
+    orders = list(orders)
+    yield *key, sum(items for items, _ in orders), max(cents for _, cents in orders)
+""",
+    "visits_job": """
+def map(order):
+    yield order["customer"], (order["day"], order["country"])
+def reduce(customer, visits):
+    visits = sorted(visits)
+    yield customer, len(visits), visits[0][0], visits[-1][1]
+""",
+    "plain": """
+import collections, csv, glob, json, runpy, sys
+def run(path, form):
+    job = runpy.run_path(path)
+    read = {"text": iter, "csv": csv.DictReader, "jsonl": lambda file: map(json.loads, file)}[form]
+    mapper, reducer, groups = job["map"], job["reduce"], collections.defaultdict(list)
+    for name in glob.glob("in/*"):
+        for record in read(open(name)):
+            for key, value in mapper(record):
+                groups[key].append(value)
+    for key in sorted(groups):
+        for result in reducer(key, iter(groups[key])):
+            sys.stdout.write("\\t".join(map(str, result)) + "\\n")
+run(*sys.argv[1:])
 """,
     "sums_job": """
 def map_batches(table):
@@ -90,9 +125,40 @@ def write_doubles(folder: Path, size: int) -> None:
         size -= path.stat().st_size
 
 
+def write_orders(folder: Path, size: int, form: str) -> None:
+    """The same orders again and again, in new sequences."""
+    draw = random.Random(1)
+    lines = []
+    for _ in range(DISTINCT_ORDERS):
+        order = {
+            "customer": draw.randrange(CUSTOMERS),
+            "country": draw.choice(["DE", "FR", "IT", "JP", "UK", "US"]),
+            "day": f"2026-{draw.randint(1, 12):02}-{draw.randint(1, 28):02}",
+            "state": draw.choice(["paid", "paid", "shipped", "cancelled"]),
+            "items": draw.randint(1, 9),
+            "cents": draw.randrange(100_000),
+        }
+        lines.append(",".join(map(str, order.values())) if form == "csv" else json.dumps(order))
+    folder.mkdir()
+    for number in range(FILES):
+        with open(folder / f"{number}.{form}", "w") as file:
+            if form == "csv":
+                file.write(",".join(order) + "\n")
+            while file.tell() < size // FILES:
+                file.write("\n".join(draw.choices(lines, k=10_000)) + "\n")
+
+
 def works(sources: Path, size: int) -> dict[str, Work]:
     def python(name: str) -> str:
         return shlex.join([sys.executable, str(sources / f"{name}.py")])
+
+    def plain(job: str, form: str) -> str:
+        return f"mkdir out; {python('plain')} {shlex.quote(str(sources / job))}.py {form} >out/part"
+
+    def of_orders(job: str, form: str) -> Work:
+        arguments = [str(sources / f"{job}.py"), f"--input-format={form}"]
+        write = partial(write_orders, size=size, form=form)
+        return Work(write, arguments, {"plain": plain(job, form)})
 
     mrjob = "--no-conf -r local --no-bootstrap-mrjob --local-tmp-dir $PWD --output-dir $PWD/out in"
     return {
@@ -100,10 +166,13 @@ def works(sources: Path, size: int) -> dict[str, Work]:
             partial(inputs.write, content=inputs.text, size=size, file_bytes=size // 4 + 1),
             [str(sources / "words_job.py")],
             {
+                "plain": plain("words_job", "text"),
                 "spark": f"SPARK_LOCAL_IP=127.0.0.1 {python('words_spark')} >seconds",
                 "mrjob": f"{python('words_mrjob')} {mrjob}",
             },
         ),
+        "orders": of_orders("orders_job", "csv"),
+        "visits": of_orders("visits_job", "jsonl"),
         "sums": Work(
             partial(write_doubles, size=size),
             [str(sources / "sums_job.py"), "--reducers=1"],
@@ -115,7 +184,7 @@ def works(sources: Path, size: int) -> dict[str, Work]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
-    parser.add_argument("--works", nargs="+", choices=["words", "sums"])
+    parser.add_argument("--works", nargs="+", choices=works(Path(), 0))
     parser.add_argument("--without", nargs="+", default=[], help="tools, such as mrjob or cluster")
     parser.add_argument("--megabytes", type=int, default=1000)
     parser.add_argument("--rounds", type=int, default=3)

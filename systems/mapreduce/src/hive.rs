@@ -125,13 +125,16 @@ fn meaning(folder: &str) -> Option<(Vec<u8>, Vec<u8>)> {
     Some((percent_decode_str(column).collect(), usual.map_or(value, String::into_bytes)))
 }
 
-/// One spelling for a timestamp, or for a number with an exponent. A folder does not tell its type, so forms such as
+/// One spelling for a timestamp, a time of day, or a number with an exponent. A folder does not tell its type, so forms such as
 /// `1.10`, which are often text, stay as they are.
 fn usual_spelling(value: &str) -> Option<String> {
     if matches!(value.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b' ', _, _, b':', ..])
     {
         let instant = value.parse().map(|instant| TimeZone::UTC.to_datetime(instant));
         return instant.or_else(|_| value.parse()).ok().map(|time| time.to_string());
+    }
+    if matches!(value.as_bytes(), [_, _, b':', _, _, b':', ..]) {
+        return value.parse().ok().map(|time: jiff::civil::Time| time.to_string());
     }
     let number: f64 = value.parse().ok()?;
     let has_exponent = value.contains("e+") || value.contains("e-");
@@ -184,7 +187,7 @@ mod tests {
         {
             assert!(equal("2026-03-01T09%3A30%3A00Z", other), "{other}");
         }
-        assert!(equal("0.00001", "1e-05"));
+        assert!(equal("0.00001", "1e-05") && equal("09:30:00.5", "09%3A30%3A00.500000"));
         assert!(!equal("1.1", "1.10") && !equal("2026-03-01", "2026-03-01 00:00:00"));
     }
 

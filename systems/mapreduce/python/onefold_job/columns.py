@@ -6,7 +6,8 @@ import json
 import struct
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
-from itertools import chain
+from functools import lru_cache
+from itertools import chain, count
 from typing import Any, Callable, NamedTuple
 
 from . import pipe
@@ -14,7 +15,10 @@ from .errors import JobError
 
 
 class Column(NamedTuple):
-    """`words` has 64 bits for each row: its value, or where that ends in `data`."""
+    """`words` has 64 bits for each row: its value, or the sum of the lengths up to it.
+
+    In `data`, each value is followed by a zero byte.
+    """
 
     about: dict[str, Any]
     present: bytes
@@ -28,16 +32,37 @@ def parse(columns: list[dict[str, Any]], payload: bytes) -> list[Column]:
 
 
 def rows(columns: list[Column]) -> list[dict[str, Any]]:
-    names = [column.about["name"] for column in columns]
-    return [dict(zip(names, row)) for row in zip(*map(values, columns))]
+    names = tuple(column.about["name"] for column in columns)
+    return list(map(_row_maker(names), *map(values, columns))) if columns else []
+
+
+@lru_cache
+def _row_maker(names: tuple[str, ...]) -> Callable[..., dict[str, Any]]:
+    """A dict display is three times as fast as `dict(zip(…))`. The names are not in its source."""
+    places = range(len(names))
+    parameters = ", ".join(f"v{at}" for at in places)
+    members = ", ".join(f"n{at}: v{at}" for at in places)
+    scope = {f"n{at}": names[at] for at in places}
+    maker: Callable[..., dict[str, Any]] = eval(f"lambda {parameters}: {{{members}}}", scope)
+    return maker
+
+
+def _stored(column: Column) -> list[Any]:
+    code = {"float": "d", "double": "d", "uint": "Q"}.get(column.about["type"], "q")
+    words = struct.unpack(f"={len(column.present)}{code}", column.words)
+    if column.about["is_word"]:
+        return list(words)
+    spans = zip(count(), chain([0], words), words)
+    return [column.data[start + zeros : end + zeros] for zeros, start, end in spans]
 
 
 def values(column: Column) -> list[Any]:
-    kind = column.about["type"]
-    code = {"float": "d", "double": "d", "uint": "Q"}.get(kind, "q")
-    raw: list[Any] = list(struct.unpack(f"={len(column.present)}{code}", column.words))
-    if not column.about["is_word"]:
-        raw = [column.data[start:end] for start, end in zip(chain([0], raw), raw)]
+    if column.about["type"] == "string" and column.data.count(0) == len(column.present):
+        texts = column.data.decode("utf-8", "surrogateescape").split("\0")[:-1]
+        if 0 not in column.present:
+            return texts
+        return [text if has else None for text, has in zip(texts, column.present)]
+    raw = _stored(column)
     convert = converter(column.about)
     try:
         if 0 not in column.present:

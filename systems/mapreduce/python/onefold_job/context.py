@@ -18,6 +18,8 @@ class Position:
 
     def __init__(self) -> None:
         self.file = ""
+        # The columns of that file, if some stand in the place of those that the first file has.
+        self.unusual_columns: frozenset[str] = frozenset()
         self.function = ""
         self.batches = 0
         self._noun = ""

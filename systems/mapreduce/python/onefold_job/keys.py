@@ -90,6 +90,9 @@ def _microseconds(nanoseconds: int) -> bytes:
 
 def _number(number: float | Decimal) -> bytes:
     """The sign, the exponent and all digits, so 1, 1.0 and Decimal("1.00") are one key."""
+    if type(number) is int and 0 < number < 1 << 64:
+        whole = b"%d" % number
+        return b"4" + _magnitude(len(whole) - 1, whole.rstrip(b"0"))
     exact = Decimal(number)
     if exact.is_nan():
         return b"6"
@@ -98,5 +101,9 @@ def _number(number: float | Decimal) -> bytes:
     if not exact:
         return b"3"
     digits = f"{exact:e}".partition("e")[0].replace(".", "").strip("-0")
-    magnitude = (exact.adjusted() + (1 << 31)).to_bytes(4, "big") + digits.encode() + b"\0"
+    magnitude = _magnitude(exact.adjusted(), digits.encode())
     return b"2" + magnitude.translate(INVERTED) if exact < 0 else b"4" + magnitude
+
+
+def _magnitude(exponent: int, digits: bytes) -> bytes:
+    return (exponent + (1 << 31)).to_bytes(4, "big") + digits + b"\0"

@@ -6,14 +6,18 @@ import binascii
 import json
 import math
 import numbers
-from datetime import date, time, timedelta
+import struct
+import sys
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from typing import Any
+from typing import Any, Callable
 
 from .errors import JobError, shown
 
 ESCAPES = str.maketrans({"\\": r"\\", "\t": r"\t", "\n": r"\n", "\r": r"\r"})
 NOT_FINITE = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
+FLOAT = struct.Struct("f")
+MISTAKES: dict[str, type] = {"string": bytes, "binary": str}
 
 
 def plain(value: Any) -> Any:
@@ -47,6 +51,15 @@ def _duration(value: timedelta) -> str:
     return f"{sign}P0M{length.days}DT{seconds}S"
 
 
+def shortest_float(value: float) -> float:
+    """The double with the fewest digits that stands for the same number of 32 bits."""
+    for digits in range(6, 9):
+        short = float(f"{value:.{digits}g}")
+        if abs(short) < 1e38 and FLOAT.unpack(FLOAT.pack(short))[0] == value:
+            return short
+    return float(f"{value:.9g}")
+
+
 _encode = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=plain
 ).encode
@@ -57,8 +70,43 @@ def to_json(value: Any) -> str:
         encoded = _encode(value)
     except (ValueError, TypeError):
         encoded = _encode(_as_json(value))
-    # Half a surrogate pair has no UTF-8, so it stays an escape.
+    return _without_surrogates(encoded)
+
+
+def _without_surrogates(encoded: str) -> str:
+    """Half a surrogate pair has no UTF-8, so it stays an escape."""
     return encoded if encoded.isascii() else encoded.encode("utf-8", "backslashreplace").decode()
+
+
+def _refuse(_: Any) -> None:
+    raise TypeError
+
+
+_encode_builtin = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_refuse
+).encode
+
+
+def to_document(value: Any) -> str:
+    """JSON as the node writes rows: a decimal is a number, and UTC is Z."""
+    try:
+        return _without_surrogates(_encode_builtin(value))
+    except (ValueError, TypeError):
+        return _typed_document(value)
+
+
+def _typed_document(value: Any) -> str:
+    if isinstance(value, dict):
+        names = (to_json("null" if name is None else text(name)) for name in value)
+        members = (f"{name}:{_typed_document(item)}" for name, item in zip(names, value.values()))
+        return f"{{{','.join(members)}}}"
+    if isinstance(value, (list, tuple)):
+        return f"[{','.join(map(_typed_document, value))}]"
+    if isinstance(value, Decimal) and value.is_finite():
+        return f"{value:f}"
+    if isinstance(value, datetime):
+        return to_json(value.isoformat().replace("+00:00", "Z"))
+    return to_json(value)
 
 
 def _as_json(value: Any) -> Any:
@@ -100,6 +148,12 @@ class LineFormat:
     def __init__(self, columns: list[dict[str, Any]], folders: list[str]) -> None:
         self._names = [column["name"] for column in columns]
         self._json_places = [at for at, column in enumerate(columns) if column["type"] == "json"]
+        # For a column of text or of bytes, the other type.
+        self._mistakes = {
+            at: MISTAKES[column["type"]]
+            for at, column in enumerate(columns)
+            if column["type"] in MISTAKES
+        }
         self._folders = folders
 
     def line(self, result: Any) -> bytes:
@@ -108,10 +162,15 @@ class LineFormat:
     def document(self, result: Any) -> bytes:
         """A line of JSON, whatever the result is."""
         if isinstance(result, dict):
-            return self.line(result)
+            return self.line(self._with_folders(result, to_document))
         if self._folders:
             raise JobError(f"{shown(result)} has no columns for --partition-by; yield a dict")
-        return self.line(to_json(result))
+        return self.line(to_document(result))
+
+    def _with_folders(self, row: dict[str, Any], encode: Callable[[Any], str]) -> str:
+        folders = [field(value) for value in _members(row, self._folders)]
+        rest = {name: value for name, value in row.items() if name not in self._folders}
+        return "\t".join([*folders, encode(rest)])
 
     def _text(self, result: Any) -> str:
         if self._names:
@@ -119,9 +178,7 @@ class LineFormat:
         if isinstance(result, str):
             return result
         if isinstance(result, dict):
-            folders = [field(value) for value in _members(result, self._folders)]
-            rest = {name: value for name, value in result.items() if name not in self._folders}
-            return "\t".join([*folders, to_json(rest)])
+            return self._with_folders(result, to_json)
         return "\t".join(map(field, _flattened(result)))
 
     def _row(self, result: Any) -> list[Any]:
@@ -134,7 +191,19 @@ class LineFormat:
         for at in self._json_places:
             if row[at] is not None:
                 row[at] = to_json(row[at])
+        for at, mistake in self._mistakes.items():
+            if type(row[at]) is mistake:
+                self._warn_of_base64(at)
         return row
+
+    def _warn_of_base64(self, at: int) -> None:
+        effect = "written as" if self._mistakes[at] is bytes else "read as"
+        print(
+            f"warning: {self._mistakes[at].__name__} in the column {self._names[at]} is {effect}"
+            " Base64; call decode() or encode() to keep the text",
+            file=sys.stderr,
+        )
+        self._mistakes = {other: kind for other, kind in self._mistakes.items() if other != at}
 
 
 def _members(row: dict[str, Any], names: list[str]) -> list[Any]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import pickle
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
@@ -15,11 +16,22 @@ from .steps import Hook, Mapper, Step
 
 CO_GENERATOR = 0x20  # As in `inspect`, which is slow to import.
 
+_decode_json = json.JSONDecoder().raw_decode
+
+
+def parse_json(line: str) -> Any:
+    """`json.loads`, which spends a third of its time on the blanks that few lines have."""
+    try:
+        value, end = _decode_json(line)
+    except ValueError:
+        return json.loads(line)
+    return value if end == len(line) else json.loads(line)
+
 
 def map_batch(step: Step, batch: Any, expected: Sequence[dict[str, Any]] = ()) -> Iterable[Any]:
     """The results for a list of records, or for a table. A table gets the `expected` columns."""
     if step.map_batches is None:
-        return _map_records(step.map, batch)
+        return _map_records(step.map, position.through("map", "record", batch))
     from . import tables
 
     table = tables.from_records(batch, expected) if isinstance(batch, list) else batch
@@ -27,8 +39,12 @@ def map_batch(step: Step, batch: Any, expected: Sequence[dict[str, Any]] = ()) -
     return tables.results(step.map_batches(table), wants_pairs=step.reduce is not None)
 
 
-def _map_records(function: Mapper | None, batch: Sequence[Any]) -> Iterable[Any]:
-    records = position.through("map", "record", batch)
+def map_json_lines(step: Step, lines: Sequence[str]) -> Iterable[Any]:
+    """Each line is parsed in its turn, so that an error shows it."""
+    return _map_records(step.map, map(parse_json, position.through("map", "record", lines)))
+
+
+def _map_records(function: Mapper | None, records: Iterator[Any]) -> Iterable[Any]:
     if function is None:
         return records
     code = getattr(function, "__code__", None)
@@ -69,7 +85,7 @@ def reduce_task(step: Step, records: Iterable[tuple[bytes, bytes]]) -> Iterator[
     )
 
 
-def with_rows_of_tables(results: Iterable[Any]) -> Iterator[Any]:
+def with_rows_of_tables(results: Iterable[Any], are_documents: bool = False) -> Iterator[Any]:
     """What reduce has yielded, with a dict for each row in place of a table."""
     for result in results:
         if type(result) is tuple or not is_table(result):
@@ -77,7 +93,8 @@ def with_rows_of_tables(results: Iterable[Any]) -> Iterator[Any]:
             continue
         from . import tables
 
-        yield from tables.as_table(result).to_pylist()
+        table = tables.as_table(result)
+        yield from tables.documents(table) if are_documents else table.to_pylist()
 
 
 def _results_of_call(function: Hook | None) -> Iterator[Any]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import tempfile
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -12,9 +11,9 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from . import lines, pipe
-from .arrays import widened
 from .errors import JobError
-from .tables import SchemaCheck
+from .selection import Selection
+from .tables import SchemaCheck, documents
 
 TABLE_BYTES = 32 << 20
 BATCH_ROWS = 4096
@@ -68,19 +67,8 @@ def read(
         file = pq.ParquetFile(source, pre_buffer=not path, **CHECKED)
     except pa.ArrowInvalid as error:
         raise JobError(f"{error} If it is not Parquet, give its --input-format.") from None
-    stored = file.schema_arrow.names
-    folders = {name: value for name, value in about["folders"] if name not in stored}
-    names = [*stored, *folders]
-    if wanted:
-        names = [_find_column(name.strip(), names) for name in wanted.split(",")]
-    else:
-        places = {_folded(name): at for at, name in enumerate(planned)}
-        exact = {name: at for at, name in enumerate(planned)}
-        names.sort(key=lambda name: exact.get(name, places.get(_folded(name), len(planned))))
-    for name, count in Counter(stored).items():
-        if count > 1 and name in names:
-            raise JobError(f"it has {count} columns named {name}; --union-by-name numbers them")
-    decoded = [name for name in names if name not in folders]
+    selection = Selection(file.schema_arrow, about["folders"], wanted, planned)
+    decoded = selection.decoded
     for index in range(file.num_row_groups):
         group = file.metadata.row_group(index)
         if not group.num_rows:
@@ -90,26 +78,7 @@ def read(
             continue
         _check_int96(source, file, index, decoded)
         for table in _tables(file, index, decoded):
-            rows = table.num_rows
-            for name, value in folders.items():
-                table = table.append_column(name, pa.repeat(pa.scalar(value, pa.string()), rows))
-            yield _as_planned(
-                table if table.column_names == names else table.select(names), planned
-            )
-
-
-def _as_planned(table: pa.Table, planned: dict[str, Any]) -> pa.Table:
-    """With the planned types, and with the planned spelling of names that it has otherwise."""
-    present = set(table.column_names)
-    lacking = {_folded(name): name for name in planned if name not in present}
-    for at, (field, column) in enumerate(zip(table.schema, table.columns)):
-        name = field.name if field.name in planned else lacking.pop(_folded(field.name), None)
-        if name is None:
-            continue
-        wider = widened(column, planned[name])
-        if wider is not column or name != field.name:
-            table = table.set_column(at, field.with_name(name).with_type(wider.type), wider)
-    return table
+            yield selection.table_of(table)
 
 
 def _check_int96(source: pa.NativeFile, file: pq.ParquetFile, index: int, names: list[str]) -> None:
@@ -171,19 +140,6 @@ def _tables(file: pq.ParquetFile, index: int, names: list[str]) -> Iterator[pa.T
         yield pa.Table.from_batches(held).combine_chunks()
 
 
-def _find_column(wanted: str, names: list[str]) -> str:
-    if wanted in names:
-        return wanted
-    for number, name in enumerate(names, 1):
-        if _folded(wanted) in (_folded(name), str(number)):
-            return name
-    raise JobError(f"it has no column {wanted!r}; its columns are {', '.join(names)}")
-
-
-def _folded(name: str) -> str:
-    return name.strip().lower().replace(" ", "_")
-
-
 class NodeOutput(io.RawIOBase):
     """The output file that was begun last."""
 
@@ -234,6 +190,7 @@ class Writer:
 
     def _checked(self, tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
         check = SchemaCheck()
+        first = None
         without_rows = None
         for table in tables:
             if not check.admits(table):
@@ -243,7 +200,9 @@ class Writer:
                 self._node.send(pipe.SCHEMA, check.schema.encode())
             self.rows += table.num_rows
             # Without metadata and "not null", in which batches may differ.
-            yield pa.table(table.columns, names=table.column_names)
+            table = pa.table(table.columns, names=table.column_names)
+            first = first or table.schema
+            yield table if table.schema == first else table.cast(first)
         if not self.rows and without_rows is not None and without_rows.num_columns:
             file = pa.BufferOutputStream()
             pq.write_table(without_rows, file)
@@ -260,7 +219,7 @@ class Writer:
         keys = table.select(self._folders).unify_dictionaries().append_column("_row", numbers)
         groups = keys.group_by(self._folders, use_threads=False).aggregate([("_row", "list")])
         rest = table.drop_columns(self._folders)
-        for key, rows in zip(groups.select(self._folders).to_pylist(), groups["_row_list"]):
+        for key, rows in zip(documents(groups.select(self._folders)), groups["_row_list"]):
             yield tuple(lines.text(value) or "" for value in key.values()), rest.take(rows.values)
 
     def _write_file(self, folder: tuple[str, ...], tables: Iterable[pa.Table]) -> None:

@@ -6,6 +6,7 @@ import pickle
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from datetime import date
 from functools import lru_cache
 from itertools import chain, groupby, islice, repeat
 from operator import itemgetter
@@ -22,10 +23,14 @@ PICKLE_PROTOCOL = 5
 KEY_BYTES = 250
 VALUE_BYTES = 40
 COUNT_BYTES = 70
+PART_BYTES = 60
 # Pairs between two looks at the memory.
 SLICE_PAIRS = 4096
 # Values in one record of the shuffle.
 RECORD_VALUES_MAX = 1024
+
+# Values of these types cannot change, and are small.
+SCALARS = frozenset({int, float, bool, type(None), date})
 
 _BY_ENCODING = object()
 
@@ -178,6 +183,7 @@ class Grouper:
     def _add_slice(self, pairs: Iterator[Any]) -> bool:
         """The hot loop of most jobs. Answers whether there was a pair."""
         groups = self._groups
+        bytes_left = self._bytes_max - self._value_bytes
         pair = None
         for pair in islice(pairs, SLICE_PAIRS):
             if type(pair) is not tuple:
@@ -188,12 +194,27 @@ class Grouper:
             except (KeyError, TypeError, ValueError):
                 check_pair(pair)
                 values = self._new_group(key)
-            if type(value) is int:
+            kind = type(value)
+            if kind in SCALARS:
                 values.append(value)
                 continue
-            values.append(self._frozen(value))
-            if self._value_bytes > self._bytes_max:
+            if kind is str:
+                bytes_left -= len(value) + VALUE_BYTES
+            else:
+                # A tuple of scalars and strings needs no copy.
+                for part in value if kind is tuple else (value,):
+                    if type(part) is str:
+                        bytes_left -= len(part) + PART_BYTES
+                    elif type(part) in SCALARS:
+                        bytes_left -= PART_BYTES
+                    else:
+                        value = self._pickled(value)
+                        bytes_left -= len(value) + VALUE_BYTES
+                        break
+            values.append(value)
+            if bytes_left < 0:
                 break
+        self._value_bytes = self._bytes_max - bytes_left
         return pair is not None
 
     def _new_group(self, key: object) -> list[Any]:
@@ -207,14 +228,16 @@ class Grouper:
             self._key_bytes += KEY_BYTES + 2 * len(encoded)
         return self._groups[name]
 
-    def _frozen(self, value: Any) -> Any:
+    def _pickled(self, value: Any) -> bytearray:
         """A value as it is now: the job may change it afterwards. A bytearray holds a pickle."""
-        kind = type(value)
-        if kind is float or kind is int or value is None:
+        self._has_frozen = True
+        return bytearray(pickled(value))
+
+    def _frozen(self, value: Any) -> Any:
+        if type(value) in SCALARS:
             return value
-        if kind is not str:
-            value = bytearray(pickled(value))
-            self._has_frozen = True
+        if type(value) is not str:
+            value = self._pickled(value)
         self._value_bytes += len(value) + VALUE_BYTES
         return value
 
@@ -228,8 +251,8 @@ class Grouper:
                 if len(held) > 1:
                     values = _thawed(held) if self._has_frozen else iter(held)
                     held[:] = self._combined(self._combine, key, values)
-                elif held and type(held[0]) in (str, bytearray):
-                    self._value_bytes += len(held[0])
+                elif held:
+                    self._value_bytes += _held_bytes(held[0])
                 self._value_bytes += len(held) * VALUE_BYTES
 
     def _combined(self, combine: Reducer, key: object, values: Iterator[Any]) -> list[Any]:
@@ -254,6 +277,12 @@ class Grouper:
         for start in range(0, len(values), RECORD_VALUES_MAX):
             some = values[start : start + RECORD_VALUES_MAX]
             self._emit(encoded, pickled((key, some, self._has_frozen)))
+
+
+def _held_bytes(value: Any) -> int:
+    if type(value) is tuple:
+        return sum(map(_held_bytes, value)) + len(value) * PART_BYTES
+    return 0 if type(value) in SCALARS else len(value)
 
 
 def _take_ones(pairs: Iterator[Any]) -> tuple[list[str], list[Any]]:

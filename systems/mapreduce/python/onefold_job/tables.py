@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, Callable
 
 import pyarrow as pa
 
 from .arrays import type_of
 from .errors import JobError, shown
+from .lines import shortest_float
+from .selection import check_for_reduce
 from .shuffle import results_of
 
 
@@ -43,6 +46,7 @@ def results(returned: Any, wants_pairs: bool) -> Iterator[Any]:
         if not wants_pairs:
             yield table
             continue
+        check_for_reduce(table)
         key, *rest = [column.to_pylist() for column in table.columns]
         if not rest:
             raise JobError("a table for reduce needs a column of keys, and then those of values")
@@ -70,6 +74,36 @@ def as_table(value: Any) -> pa.Table:
     return value.to_arrow() if hasattr(type(value), "to_arrow") else pa.table(value)
 
 
+def documents(table: pa.Table) -> Iterator[dict[str, Any]]:
+    """Its rows, with values that are written as the node writes those of such columns."""
+    spell = _speller(pa.struct(list(table.schema)))
+    rows = table.to_pylist()
+    return iter(rows) if spell is None else map(spell, rows)
+
+
+def _speller(kind: pa.DataType) -> Callable[[Any], Any] | None:
+    """None if pyarrow's value is the one to write."""
+    spell = _speller_of_value(kind)
+    return spell and (lambda value: None if value is None else spell(value))
+
+
+def _speller_of_value(kind: pa.DataType) -> Callable[[Any], Any] | None:
+    if kind == pa.float32():
+        return shortest_float
+    if getattr(kind, "extension_name", "") == "arrow.json":
+        return json.loads
+    if pa.types.is_map(kind):
+        item = _speller(kind.item_type) or (lambda value: value)
+        return lambda pairs: {key: item(value) for key, value in pairs}
+    if pa.types.is_struct(kind):
+        fields = {field.name: spell for field in kind if (spell := _speller(field.type))}
+        if not fields:
+            return None
+        return lambda row: row | {name: spell(row[name]) for name, spell in fields.items()}
+    inner = _speller(kind.value_type) if hasattr(kind, "value_field") else None
+    return inner and (lambda items: list(map(inner, items)))
+
+
 class SchemaCheck:
     """Holds all tables of a result to the names and types of the first."""
 
@@ -82,9 +116,16 @@ class SchemaCheck:
             return False
         schema = ", ".join(f"{field.name}: {field.type}" for field in table.schema)
         self.schema = self.schema or schema
-        if schema != self.schema:
+        if _as_stored(schema) != _as_stored(self.schema):
             raise JobError(
                 f"it returned tables whose schemas differ: ({self.schema}) and"
                 f" ({schema}); cast them to one"
             )
         return True
+
+
+def _as_stored(schema: str) -> str:
+    """Without the differences between Arrow's types that Parquet does not have."""
+    for kind in ("string", "binary", "list<"):
+        schema = schema.replace(f"large_{kind}", kind)
+    return schema.replace("list<element: ", "list<item: ")

@@ -11,12 +11,21 @@ import pickle
 import sys
 import threading
 from collections.abc import Iterable, Iterator
-from typing import Any
+from functools import partial
+from typing import Any, Callable
 
 from . import columns, lines, pipe, placing
 from .context import counters, earlier, position
 from .errors import JobError, explain
-from .mapping import map_batch, map_task, reduce_task, skipping, with_rows_of_tables
+from .mapping import (
+    map_batch,
+    map_json_lines,
+    map_task,
+    parse_json,
+    reduce_task,
+    skipping,
+    with_rows_of_tables,
+)
 from .shuffle import Grouper, pickled
 from .stages import stages_of
 from .steps import HOOKS, PATH_VARIABLE, Step, load
@@ -71,21 +80,25 @@ class Task:
         raise JobError("it has other steps here than where it was submitted; set them with --env")
 
     def _map(self, step: Step) -> Iterator[Any]:
+        are_json_lines = self._order["reads"] == "json" and step.map_batches is None
         function = step.map
-        if function and self._order["reads"] == "json":
-            # Within map, so that a line which does not parse is shown and can be skipped.
-            step = step._replace(map=lambda line: function(json.loads(line)))
-        if step.map and self._order["skip"]:
-            step = step._replace(map=skipping(step.map, self._order["skip"], self._skip))
-        return map_task(step, self._mapped_batches(step))
+        if function and self._order["skip"]:
+            # A line that does not parse is skipped like one on which map fails.
+            whole = (lambda line: function(parse_json(line))) if are_json_lines else function
+            step = step._replace(map=skipping(whole, self._order["skip"], self._skip))
+        elif function and are_json_lines:
+            return map_task(step, self._mapped_batches(partial(map_json_lines, step)))
+        expected = self._order["input_columns"]
+        return map_task(step, self._mapped_batches(partial(map_batch, step, expected=expected)))
 
-    def _mapped_batches(self, step: Step) -> Iterator[Iterable[Any]]:
+    def _mapped_batches(self, function: Callable[[Any], Iterable[Any]]) -> Iterator[Iterable[Any]]:
         for kind, payload in iter(self._node.receive, None):
             batches = self._open(payload) if kind == pipe.FILE else [self._decode(kind, payload)]
             for batch in filter(len, batches):
-                yield map_batch(step, batch, self._order["input_columns"])
+                yield function(batch)
                 position.leave()
         position.file = ""
+        position.unusual_columns = frozenset()
 
     def _open(self, payload: bytes) -> Iterator[Any]:
         """Begins a range of a file, and reads it unless the node does."""
@@ -121,7 +134,7 @@ class Task:
             return texts
         texts = [text for text in texts if text.strip()]
         if self._order["has_batches"]:
-            return [json.loads(text) for text in position.through("json.loads", "line", texts)]
+            return [parse_json(text) for text in position.through("json.loads", "line", texts)]
         return texts
 
     def _skip(self, record: Any, error: Exception) -> None:
@@ -147,7 +160,7 @@ class Task:
         if are_tables:
             results = self._rows_of(results)
         elif not order["is_map"]:
-            results = with_rows_of_tables(results)
+            results = with_rows_of_tables(results, are_documents=order["writes"] == "json")
         form = lines.LineFormat(order["output_columns"], order["folders"])
         line = form.document if order["writes"] == "json" else form.line
         are_pickles = order["writes"] == "pickles"
@@ -164,7 +177,8 @@ class Task:
         for table in filter(check.admits, results):
             if not self.written:
                 self._node.send(pipe.SCHEMA, check.schema.encode())
-            yield from table.to_pylist()
+            is_json = self._order["writes"] == "json"
+            yield from tables.documents(table) if is_json else table.to_pylist()
 
 
 def unpickled_lines(text: bytes) -> Iterator[Any]:

@@ -211,6 +211,12 @@ impl Column {
         }
     }
 
+    /// Whether it is a duration, or has one within it.
+    pub(crate) fn has_durations(&self) -> bool {
+        let parts = self.nested.as_ref().map_or(&[][..], Nested::parts);
+        self.duration_digits.is_some() || parts.iter().any(Self::has_durations)
+    }
+
     /// See [`position_of`].
     pub(crate) fn position(columns: &[Self], name: &str) -> Option<usize> {
         position_of(columns.iter().map(|column| &column.name), name)

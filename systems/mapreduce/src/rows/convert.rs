@@ -14,11 +14,7 @@ use crate::api::{Column, ColumnType};
 
 /// Converts by way of each value's text, and fails for the first one that would change.
 pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<ArrayRef, String> {
-    if let (Some(digits), Some(more)) = (from.duration_digits, to.duration_digits)
-        && digits < more
-    {
-        return in_finer_unit(array, more - digits, to);
-    }
+    let array = &in_units_of(array, from, to)?;
     if from.kind == to.kind && from.nested == to.nested {
         return Ok(array.clone());
     }
@@ -48,6 +44,25 @@ pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<Ar
         }
     }
     Ok(target.to_array())
+}
+
+/// The same array, with each duration that has a finer unit in `to` counted in that.
+fn in_units_of(array: &ArrayRef, from: &Column, to: &Column) -> Result<ArrayRef, String> {
+    if let (Some(digits), Some(more)) = (from.duration_digits, to.duration_digits)
+        && digits < more
+    {
+        return in_finer_unit(array, more - digits, to);
+    }
+    let nested = from.nested.as_ref().zip(to.nested.as_ref()).filter(|_| from.has_durations());
+    let (Some((source, target)), Some(mut parts)) = (nested, Parts::of(array)) else {
+        return Ok(array.clone());
+    };
+    for (part, array) in source.parts().iter().zip(&mut parts.arrays) {
+        if let Some(at) = Column::position(target.parts(), &part.name) {
+            *array = in_units_of(array, part, &target.parts()[at])?;
+        }
+    }
+    parts.assemble(source).map_err(|error| error.to_string())
 }
 
 fn in_finer_unit(durations: &ArrayRef, digits: u8, to: &Column) -> Result<ArrayRef, String> {

@@ -167,11 +167,58 @@ class Quick(Case):
         for flags in "--maps 2", "--union-by-name":
             found = pq.read_table(here(self.job(SAME_TABLE, folder, flags)))
             self.assertEqual(found["d"].to_pylist(), [long, long])
+        output = self.converted(folder, "--output-format=parquet")
+        self.assertEqual(pq.read_table(here(output))["d"].to_pylist(), [long, long])
+
+    def converted(self, folder, *flags):
+        output = new_path()
         local = ["--local"] * IS_LOCAL
-        formats = ["--input-format=parquet", "--output-format=parquet"]
-        done = onefold("mr", "run", *local, "convert", *formats, folder, f"{folder}-copy")
+        done = onefold("mr", "run", *local, "convert", "--input-format=parquet", *flags, folder, output)
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertEqual(pq.read_table(here(f"{folder}-copy"))["d"].to_pylist(), [long, long])
+        return output
+
+    def test_durations_within_lists_and_structs_keep_their_meaning(self):
+        row = {"laps": [timedelta(seconds=90), None], "best": {"by": [("a", timedelta(1))]}}
+
+        def table(unit):
+            by = pa.map_(pa.string(), pa.duration(unit))
+            types = {"laps": pa.list_(pa.duration(unit)), "best": pa.struct({"by": by})}
+            return pa.Table.from_pylist([row], pa.schema(types))
+
+        output = self.converted(put(table("ms"), table("us")), "--output-format=parquet")
+        self.assertEqual(pq.read_table(here(output)).to_pylist(), [row, row])
+
+    def test_batches_are_chosen_and_written_as_convert_does(self):
+        columns = [
+            pa.array([[("a", 0.1)]], pa.map_(pa.string(), pa.float32())),
+            pa.array(['{"a":1}'], pa.json_()),
+            [Decimal("1.50")],
+            [datetime(2026, 1, 2, tzinfo=timezone.utc)],
+            [{"city": "Oslo"}],
+            [2],
+        ]
+        folder = put(pa.table(columns, names=["m", "j", "twin", "at", "home", "twin"]))
+        for chosen in [], ["--columns=twin_1,home.city,twin"]:
+            flags = ["--output-format=jsonl", *chosen]
+            found = lines(self.job(SAME_TABLE, folder, " ".join(flags)))
+            self.assertEqual(found, lines(self.converted(folder, *flags)))
+
+    def test_a_column_in_the_place_of_another_is_no_value_for_reduce(self):
+        folder = put(pa.table({"k": [1], "v": [10]}), pa.table({"k": [1], "other": [20]}))
+        source = SAME_TABLE + "\ndef reduce(key, values): yield key, sum(values)"
+        self.refused("not those of the first file", source, folder)
+
+    def test_strings_of_both_widths_are_one_column(self):
+        folder = put(*[pa.table({"s": pa.array(["a"], kind)}) for kind in ("string", "large_string")])
+        for flags in "--maps 1", "--maps 2":
+            found = pq.read_table(here(self.job(SAME_TABLE, folder, flags)))
+            self.assertEqual(found["s"].to_pylist(), ["a", "a"])
+
+    def test_strings_with_zeros_come_whole(self):
+        texts = ["a\0b", None, "", "\0"]
+        folder = put(pa.table({"s": texts}))
+        output = self.job("def map(row): yield repr(row['s'])", folder, "--input-format parquet")
+        self.assertCountEqual(map(eval, lines(output)), texts)
 
     def test_columns_are_found_in_any_case_and_beside_others(self):
         later = pa.table({"more": ["x"], "V": [20], "K": ["1"]})

@@ -75,10 +75,9 @@ impl FileSchema {
     pub(super) fn of(file: &FileMetaData) -> Result<Self> {
         let root = file.schema();
         let mut fields = Field::members(root, 0, 0)?;
-        for (place, digits) in durations::of(file) {
-            if let Some(Field { shape: Shape::Leaf(meaning), .. }) = fields.get_mut(place) {
-                meaning.take_as_duration(digits);
-            }
+        let durations = durations::of_leaves(file);
+        for field in &mut fields {
+            field.mark_durations(&durations);
         }
         let members = stripped_members(root)?;
         let root = Type::group_type_builder(root.name()).with_fields(members).build()?;
@@ -157,6 +156,21 @@ impl Field {
             },
         };
         Column { nested: Some(nested), ..Column::new(name, ColumnType::Json) }
+    }
+
+    fn mark_durations(&mut self, of_leaves: &[Option<u8>]) {
+        match &mut self.shape {
+            Shape::Leaf(meaning) => {
+                if let Some(&Some(digits)) = of_leaves.get(self.leaves.start) {
+                    meaning.take_as_duration(digits);
+                }
+            }
+            Shape::Struct(parts) | Shape::Repeated { parts, .. } => {
+                for part in parts {
+                    part.mark_durations(of_leaves);
+                }
+            }
+        }
     }
 
     /// `leaf` is the first one of the group.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow_schema::{DataType, Schema};
+use arrow_schema::{DataType, Field, FieldRef, Fields, Schema};
 use parquet::arrow::parquet_to_arrow_schema;
 use parquet::basic::{ConvertedType, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::errors::Result;
@@ -16,22 +16,33 @@ pub(super) fn of(columns: &[Column]) -> Result<Type> {
 
 /// Arrow's schema for a file, if it needs one to tell that some columns are durations.
 pub(super) fn with_durations(columns: &[Column], stored: &TypePtr) -> Result<Option<Schema>> {
-    if columns.iter().all(|column| column.duration_digits.is_none()) {
+    if !columns.iter().any(Column::has_durations) {
         return Ok(None);
     }
     let plain = parquet_to_arrow_schema(&SchemaDescriptor::new(Arc::clone(stored)), None)?;
-    let mut fields = Vec::new();
-    for (column, field) in columns.iter().zip(plain.fields()) {
-        let kind = match column.duration_digits {
-            None => field.data_type().clone(),
-            Some(0) => DataType::Duration(arrow_schema::TimeUnit::Second),
-            Some(3) => DataType::Duration(arrow_schema::TimeUnit::Millisecond),
-            Some(6) => DataType::Duration(arrow_schema::TimeUnit::Microsecond),
-            Some(_) => DataType::Duration(arrow_schema::TimeUnit::Nanosecond),
-        };
-        fields.push(field.as_ref().clone().with_data_type(kind));
-    }
-    Ok(Some(Schema::new(fields)))
+    Ok(Some(Schema::new(marked_members(columns, plain.fields()))))
+}
+
+fn marked_members(columns: &[Column], plain: &Fields) -> Fields {
+    columns.iter().zip(plain).map(|(column, field)| marked(column, field)).collect()
+}
+
+/// The field of a column, with its durations marked.
+fn marked(column: &Column, plain: &Field) -> FieldRef {
+    let parts = column.nested.as_ref().map_or(&[][..], Nested::parts);
+    let kind = match (column.duration_digits, plain.data_type()) {
+        (Some(0), _) => DataType::Duration(arrow_schema::TimeUnit::Second),
+        (Some(3), _) => DataType::Duration(arrow_schema::TimeUnit::Millisecond),
+        (Some(6), _) => DataType::Duration(arrow_schema::TimeUnit::Microsecond),
+        (Some(_), _) => DataType::Duration(arrow_schema::TimeUnit::Nanosecond),
+        (None, DataType::Struct(members)) => DataType::Struct(marked_members(parts, members)),
+        (None, DataType::List(item)) => DataType::List(marked(&parts[0], item)),
+        (None, DataType::Map(entries, is_sorted)) => {
+            DataType::Map(marked(column, entries), *is_sorted)
+        }
+        (None, other) => other.clone(),
+    };
+    Arc::new(plain.clone().with_data_type(kind))
 }
 
 fn members(columns: &[Column]) -> Result<Vec<TypePtr>> {

@@ -17,9 +17,25 @@ pub(crate) fn plain_columns(columns: &[Column], batch: &Batch) -> Result<Vec<u8>
         let words = Vec::from_iter(values.words().iter().copied().map(i64::to_ne_bytes));
         append_item(&mut frame, &present);
         append_item(&mut frame, words.as_flattened());
-        append_item(&mut frame, values.bytes());
+        append_item(&mut frame, &with_terminators(values));
     }
     Ok(frame)
+}
+
+/// The bytes of all values, each followed by a zero. Python splits such a text far faster than it slices one.
+fn with_terminators(values: &Values) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    if values.kind().is_word() {
+        return bytes;
+    }
+    bytes.reserve(values.bytes().len() + values.words().len());
+    let mut start = 0;
+    for &end in values.words() {
+        bytes.extend_from_slice(&values.bytes()[start..end as usize]);
+        bytes.push(0);
+        start = end as usize;
+    }
+    bytes
 }
 
 /// For `map_batches`: an Arrow stream of the arrays, which `tables.py` gives the types of their columns.

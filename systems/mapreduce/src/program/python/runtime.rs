@@ -13,7 +13,7 @@ macro_rules! sources {
 
 const PACKAGE: &[(&str, &str)] = sources! {
     "__init__.py" "arrays.py" "columns.py" "context.py" "describe.py" "errors.py" "keys.py" "lines.py" "mapping.py"
-    "nested.py" "parquet.py" "pipe.py" "placing.py" "py.typed" "shuffle.py" "stages.py" "steps.py"
+    "nested.py" "parquet.py" "pipe.py" "placing.py" "py.typed" "selection.py" "shuffle.py" "stages.py" "steps.py"
     "tables.py" "task.py" "testing.py"
 };
 

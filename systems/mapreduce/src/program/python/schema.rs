@@ -24,7 +24,7 @@ pub(crate) fn check_schema(
     files.create_once(&files.temporary(SCHEMA_NAME), Bytes::copy_from_slice(schema))?;
     let removed = || TaskError::input("its output was removed while the job ran");
     let first = decided_schema(attempt, files)?.ok_or_else(removed)?;
-    if first == schema {
+    if as_stored(&first) == as_stored(schema) {
         return Ok(());
     }
     let folder = attempt.spec.checkpoint_folder();
@@ -36,4 +36,13 @@ pub(crate) fn check_schema(
         String::from_utf8_lossy(schema),
         advice.unwrap_or_default()
     )))
+}
+
+/// A schema without the differences between Arrow's types that Parquet does not have.
+fn as_stored(schema: &[u8]) -> String {
+    let mut schema = String::from_utf8_lossy(schema).into_owned();
+    for kind in ["string", "binary", "list<"] {
+        schema = schema.replace(&format!("large_{kind}"), kind);
+    }
+    schema.replace("list<element: ", "list<item: ")
 }
