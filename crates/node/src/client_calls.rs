@@ -1,4 +1,5 @@
-//! Gives clients' calls on files at the peer port the priority of S3 requests (`docs/priorities.md`).
+//! Gives clients' calls on files at the peer port the priority of S3 requests
+//! (`docs/internals/priorities.md`).
 
 use std::sync::Arc;
 

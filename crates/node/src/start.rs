@@ -29,7 +29,7 @@ use crate::tasks::Tasks;
 /// Of the files that go through the console, in memory at once.
 const CONSOLE_BODY_BYTES_MAX: usize = 128 << 20;
 
-/// Starts the workers. Their names are those of `onefold status --workers`, and of `docs/doctor.md`.
+/// Starts the workers. `onefold status --workers` and `docs/internals/status.md` show their names.
 pub(crate) fn workers(process: &Process, parts: &Parts, tasks: &mut Tasks) {
     let Parts { systems, monitoring, .. } = parts;
     let of_services = systems.services.iter().flat_map(ServicesNode::workers);

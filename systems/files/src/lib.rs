@@ -20,7 +20,7 @@
 //!
 //! Without the feature `node` only what clients need is here: `api/` and `remote/`.
 //!
-//! Concepts are in `docs/files/concepts.md`, the format of chunk files in `docs/formats/chunk.md`.
+//! Concepts are in `docs/internals/files.md`, the format of chunk files in `docs/formats/chunk.md`.
 //!
 //! What this crate must never do: show a file before all its bytes are durable on every in-sync
 //! replica, change a byte that was acknowledged, or hand out a byte whose checksum it has not

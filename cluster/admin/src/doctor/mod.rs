@@ -5,7 +5,7 @@
 //!               └▶ troubles ─────▶ findings ─▶ `onefold status`
 //! ```
 //!
-//! Nodes gather; nothing here reads a clock, disk or socket. `docs/doctor.md` lists the bounds.
+//! Nodes gather; nothing here reads a clock, disk or socket. `docs/internals/status.md` lists the bounds.
 
 mod accounts;
 mod backups;
