@@ -7,18 +7,15 @@ use async_trait::async_trait;
 use onefold_pair::{ChannelId, Inbound, Reply};
 use onefold_transport::{CallError, Class, RemoteCode, RemoteError};
 use onefold_types::{DurationHistogram, NodeId};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
-use crate::host::{Refusal, Replies};
+use crate::host::{LATENESS, Refusal, Replies};
 use crate::methods::{CloseChannel, Exchange, ExchangeRequest, NOTHING};
 use crate::supervisor::Supervisor;
 use crate::upstream::{Upstream, UpstreamError};
 
 /// Pause before the service is looked for again.
 const PAUSE: Duration = Duration::from_millis(5);
-
-/// How much later than asked for the primary may say that there are no replies.
-const LATENESS: Duration = Duration::from_secs(1);
 
 /// A node that fails only after this time has held the exchange, and has not refused it.
 const HELD_TIME: Duration = Duration::from_secs(1);
@@ -59,6 +56,16 @@ impl Router {
             let member = self.supervisor.member(&self.service).ok_or(Refusal::NotHere)?;
             return member.ask(inbound.clone(), wait).await;
         }
+        // In a box, so that requests at the primary's node do not carry the room for it.
+        Box::pin(self.ask_peer(node, inbound, wait)).await
+    }
+
+    async fn ask_peer(
+        &self,
+        node: NodeId,
+        inbound: &Inbound,
+        wait: Duration,
+    ) -> Result<Replies, Refusal> {
         self.supervisor.watched.add(node, wait);
         let request = ExchangeRequest {
             service: self.service.clone(),
@@ -77,10 +84,11 @@ impl Router {
             inbound.bytes.clone(),
             wait + LATENESS,
         );
-        match calling.await {
-            Ok((replies, _)) => Ok(replies),
-            Err(CallError::Remote(error)) => Err(refusal_of(&error)),
-            Err(_) => Err(Refusal::NotHere),
+        // Who is asked says by itself when the time is over. Who stands still says nothing.
+        match timeout(wait + LATENESS, calling).await {
+            Ok(Ok((replies, _))) => Ok(replies),
+            Ok(Err(CallError::Remote(error))) => Err(refusal_of(&error)),
+            Ok(Err(_)) | Err(_) => Err(Refusal::NotHere),
         }
     }
 
@@ -89,10 +97,11 @@ impl Router {
     async fn ask_primary(
         &self,
         inbound: Inbound,
+        began: Instant,
         wait: Duration,
     ) -> Result<Vec<(u64, Reply)>, UpstreamError> {
-        let mut deadline = Instant::now() + wait;
-        let computed_at = Instant::now() + COMPUTING_TIMEOUT;
+        let mut deadline = began + wait;
+        let computed_at = began + COMPUTING_TIMEOUT;
         let mut renewals = 0;
         let mut news = self.supervisor.catalog.subscribe();
         loop {
@@ -107,19 +116,19 @@ impl Router {
             };
             let asked_at = Instant::now();
             let left = deadline.saturating_duration_since(asked_at);
-            // Who is asked says by itself when the time is over. Who stands still says nothing.
             let late = deadline + LATENESS;
             let has_moved = tokio::select! {
-                asked = timeout_at(late, self.ask(node, &inbound, left)) => match asked {
-                    Ok(Ok(replies)) => return Ok(replies),
-                    Ok(Err(Refusal::Final(error))) => {
+                biased;
+                asked = self.ask(node, &inbound, left) => match asked {
+                    Ok(replies) => return Ok(replies),
+                    Err(Refusal::Final(error)) => {
                         if error != UpstreamError::computing() || Instant::now() >= computed_at {
                             return Err(error);
                         }
                         deadline = Instant::now() + wait;
                         continue;
                     }
-                    Ok(Err(Refusal::NotHere)) | Err(_) => false,
+                    Err(Refusal::NotHere) => false,
                 },
                 () = moved => true,
             };
@@ -148,9 +157,10 @@ impl Upstream for Router {
         wait: Duration,
     ) -> Result<Vec<(u64, Reply)>, UpstreamError> {
         // A poll for replies carries no data, and lasts as long as the service has nothing to say.
-        let began = (!inbound.bytes.is_empty()).then(Instant::now);
-        let replies = self.ask_primary(inbound, wait).await;
-        if let Some(began) = began {
+        let has_data = !inbound.bytes.is_empty();
+        let began = Instant::now();
+        let replies = self.ask_primary(inbound, began, wait).await;
+        if has_data {
             self.durations.add(began.elapsed());
         }
         replies

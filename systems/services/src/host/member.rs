@@ -79,7 +79,10 @@ const RESTING_TICKS: u64 = 40;
 /// How long a snapshot or an upgrade waits to be safe: longer than a stuck backup is waited for.
 const SAFE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Pause between two looks at that.
+/// How much later than asked for the primary may say that there are no replies.
+pub(crate) const LATENESS: Duration = Duration::from_secs(1);
+
+/// Pause between two looks at whether an entry is safe.
 const SAFE_PAUSE: Duration = Duration::from_millis(2);
 
 /// Pause between two looks at whether a snapshot is written.
@@ -292,8 +295,15 @@ impl Member {
         }
         // A primary with nothing to release has let its contact with the store lapse, and has to renew it first.
         let taken_at = taken_at.load(Ordering::Acquire);
-        if is_question || (taken_at != u64::MAX && self.is_safe(Position(taken_at)).await) {
+        if is_question {
             return Ok(Replies::new());
+        }
+        if taken_at != u64::MAX {
+            match tokio::time::timeout(LATENESS, self.is_safe(Position(taken_at))).await {
+                Ok(true) => return Ok(Replies::new()),
+                Ok(false) => {}
+                Err(_) => return Err(Refusal::NotHere),
+            }
         }
         if self.budget.is_computing(self.context.now()) {
             return Err(Refusal::Final(UpstreamError::computing()));

@@ -29,5 +29,5 @@ mod writer;
 pub(crate) use effect::forget as forget_orders;
 pub(crate) use envelope::{Envelope, MESSAGES};
 pub(crate) use environment::cluster;
-pub(crate) use member::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
+pub(crate) use member::{LATENESS, Member, MemberEnd, Start, StartRole, SupervisorRequest};
 pub(crate) use output_buffer::{Refusal, Replies};

@@ -424,7 +424,7 @@ class Thorough(Case):
             self.assertFalse(here(output.replace(f"{ROOT}/", f"{ROOT}/_") + ".checkpoint").exists())
 
     def test_a_resumed_job_mixes_no_schemas(self):
-        folder, output = put(pa.table({"n": [1]}), pa.table({"n": [0.25]})), new_path()
+        folder, output = put(pa.table({"n": [True]}), pa.table({"n": [0.25]})), new_path()
         for _ in range(2):
             self.start(SAME_TABLE, folder, "--resumable --maps 2", output)
             self.assertIn("schemas differ", self.done.stderr)
