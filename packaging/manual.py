@@ -20,7 +20,7 @@ BUILD = ROOT / "target/manual"
 SITE = BUILD / "site"
 DECISIONS = Path("docs/decisions")
 # The words of the user's book, as `wc -w` counts them, without the generated page of flags.
-USER_WORDS_MAX = 80_000
+USER_WORDS_MAX = 70_000
 FLAGS = Path("docs/flags.md")
 LINK = re.compile(r"\]\((?P<file>[^)#:]+)(?P<anchor>#[^)]*)?\)")
 CODE = re.compile(r"^ *```.*?^ *```|`[^`]*`", re.DOTALL | re.MULTILINE)
