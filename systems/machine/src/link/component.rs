@@ -316,8 +316,11 @@ impl<'a> Linker<'a> {
 
     fn lower(&mut self, function: Function<'a>, realloc: Option<u32>) -> Result<u32, ModuleError> {
         let Function::Host { interface, name, ty } = function else { return Err(composed()) };
-        let binding =
-            without_version(interface).and_then(|interface| preview2::find(interface, &name));
+        let binding = if interface == preview2::onefold::INTERFACE {
+            preview2::onefold::find(&name)
+        } else {
+            without_version(interface).and_then(|interface| preview2::find(interface, &name))
+        };
         let signature = Signature::of(&self.types[ty], &self.types);
         let (binding, signature) = binding.zip(signature).ok_or_else(|| other_world(interface))?;
         let ty = signature.core_type();

@@ -28,7 +28,7 @@ use crate::link::Outline;
 use crate::rewrite::Parts;
 use crate::scratch::Scratch;
 use crate::trusted::memory::Memories;
-use crate::wasi::preview2::REQUEST_STATE;
+use crate::wasi::preview2::onefold;
 use crate::wasi::{Version2, preview1};
 use crate::watchdog::Watchdog;
 
@@ -37,7 +37,8 @@ pub(crate) struct Template {
     module: Prepared<Context>,
     kind: ProcessKind,
     is_preview1: bool,
-    has_startup: bool,
+    /// It has one of Onefold's own interfaces, which release 0.4.0 lacks.
+    needs_version2: bool,
     /// It asks after each wait whether its request was stopped.
     can_unwind: bool,
     allocators: usize,
@@ -52,9 +53,11 @@ impl Template {
         watchdog: Arc<Watchdog>,
     ) -> wasmtime::Result<Self> {
         let Outline { kind, is_preview1, has_startup, imports, allocators } = outline;
-        let can_unwind = imports.iter().any(|import| import.name == REQUEST_STATE);
+        let can_unwind = imports.iter().any(|import| import.name == onefold::REQUEST_STATE);
+        let needs_version2 =
+            has_startup || imports.iter().any(|import| onefold::find(&import.name).is_some());
         let module = Prepared { linked: host::link(module, imports)?, parts, memories, watchdog };
-        Ok(Self { module, kind, is_preview1, has_startup, can_unwind, allocators })
+        Ok(Self { module, kind, is_preview1, needs_version2, can_unwind, allocators })
     }
 }
 

@@ -184,9 +184,9 @@ impl WasiProcess {
 
     fn run(&mut self, time_ms: u64, budget: &Budget) -> Result<u64, Fault> {
         let is_version2 = self.is_version2();
-        if self.template.has_startup && !is_version2 {
+        if self.template.needs_version2 && !is_version2 {
             return Err(Fault::new(
-                "its start-up function needs format level 5; when all nodes are upgraded, run `onefold upgrade finish`",
+                "it uses `onefold:service`, which needs format level 5; when all nodes are upgraded, run `onefold upgrade finish`",
             ));
         }
         let slice = self.limits.fuel_per_event / SLICES_PER_EVENT;

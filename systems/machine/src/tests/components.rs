@@ -132,3 +132,21 @@ fn fuzz_component() {
         module.map(|module| drop(run(&module)))
     });
 }
+
+#[test]
+fn the_interface_of_the_node_links_by_its_version() {
+    let importing = |version: &str| {
+        let import = format!(
+            r#"(import "onefold:service/host@{version}" (instance $host
+                 (type $state (enum "open" "left" "stopped"))
+                 (export "state" (type $exported (eq $state)))
+                 (export "request-state" (func (result $exported)))))
+               (core func (canon lower (func $host "request-state")))
+               (func $run "#
+        );
+        engine().compile(SLEEPER.replace("(func $run ", &import).as_bytes())
+    };
+    let (_, end) = run(&importing("1.0.0").unwrap()).unwrap();
+    assert!(end.unwrap().0.contains("needs format level 5"));
+    assert!(importing("2.0.0").is_err());
+}

@@ -25,12 +25,11 @@ mod filesystem;
 mod http;
 mod io;
 mod names;
-mod onefold;
+pub(crate) mod onefold;
 mod sockets;
 
 use onefold_pair::Fault;
 
-pub(crate) use self::onefold::REQUEST_STATE;
 use super::Binding;
 use super::bodies::BodyState;
 use super::channels::Peer;
@@ -49,12 +48,8 @@ enum StreamError {
 }
 
 /// The function `name` of an interface without its version, such as `wasi:io/poll`. `None` if the package is not
-/// Onefold's, or one of WASI's worlds `command` and `proxy`. An unknown function of those worlds links, and fails when
-/// it is called.
+/// one of WASI's worlds `command` and `proxy`. An unknown function of those links, and fails when it is called.
 pub(crate) fn find(interface: &str, name: &str) -> Option<Binding<Function>> {
-    if interface == "onefold:service/host" {
-        return onefold::find(name).map(|function| Binding { function, may_suspend: false });
-    }
     let (package, interface) = interface.strip_prefix("wasi:")?.split_once('/')?;
     let function = match package {
         "cli" | "clocks" | "random" => cli::find(interface, name),

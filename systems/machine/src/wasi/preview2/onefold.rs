@@ -8,8 +8,11 @@ use sha2::{Sha256, Sha512};
 use super::{Function, Returned};
 use crate::abi::{Arguments, Value};
 use crate::limits::{DERIVED_KEY_BYTES_MAX, PBKDF2_ROUNDS_MAX, SCRYPT_BYTES_MAX};
+use crate::wasi::Binding;
 use crate::wasi::bodies::RequestState;
 use crate::wasi::system::System;
+
+pub(crate) const INTERFACE: &str = "onefold:service/host@1.0.0";
 
 /// A handler that imports this function promises to call it after each wait.
 pub(crate) const REQUEST_STATE: &str = "request-state";
@@ -19,13 +22,14 @@ const FUEL_PER_PBKDF2_ROUND: u64 = 1000;
 /// The output of SHA-1, the shortest of the hashes. PBKDF2 runs its rounds once for each such block of the key.
 const HASH_BYTES_MIN: u64 = 20;
 
-pub(super) fn find(name: &str) -> Option<Function> {
-    Some(match name {
+pub(crate) fn find(name: &str) -> Option<Binding<Function>> {
+    let function = match name {
         REQUEST_STATE => request_state,
         "pbkdf2" => pbkdf2,
         "scrypt" => scrypt,
         _ => return None,
-    })
+    };
+    Some(Binding { function, may_suspend: false })
 }
 
 fn request_state(system: &mut System, _: &Arguments) -> Returned {
