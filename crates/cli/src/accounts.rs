@@ -7,7 +7,8 @@ use clap::{Args, Subcommand};
 use onefold_admin::{AccountLimit, AccountLimitChanges, AccountUsage, S3Account, UsageByAccount};
 use onefold_client::Client;
 
-use crate::output::{Format, bytes, parse_bytes, print_outcome, print_rows};
+use crate::output::{Format, bytes, print_outcome, print_rows};
+use crate::size;
 
 /// What can be done with accounts.
 #[derive(Subcommand)]
@@ -32,7 +33,7 @@ pub struct LimitArgs {
     #[arg(long, value_name = "NUMBER", value_parser = parse_count)]
     requests_per_second: Option<Bound>,
     /// Most bytes that it uploads and downloads by S3 in a second: a number, with K, M, G or T, or `none`.
-    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
     bytes_per_second: Option<Bound>,
     /// Most bytes in all its buckets: a number, with K, M, G or T, or `none`.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
@@ -57,11 +58,18 @@ fn parse_count(text: &str) -> Result<Bound, String> {
     Ok(Bound(Some(count)))
 }
 
-fn parse_size(text: &str) -> Result<Bound, String> {
+fn parse_size(text: &str) -> anyhow::Result<Bound> {
     if text == "none" {
         return Ok(Bound(None));
     }
-    Ok(Bound(Some(parse_bytes(text)?)))
+    Ok(Bound(Some(size::parse(text)?)))
+}
+
+fn parse_rate(text: &str) -> anyhow::Result<Bound> {
+    if text == "none" {
+        return Ok(Bound(None));
+    }
+    Ok(Bound(Some(size::parse_rate(text)?)))
 }
 
 impl LimitArgs {

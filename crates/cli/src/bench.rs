@@ -6,7 +6,8 @@ use clap::{Args, Subcommand};
 use onefold_client::Client;
 use onefold_load::{Load, Measured, files, keys};
 
-use crate::output::{Format, bytes, parse_bytes, print_rows};
+use crate::output::{Format, bytes, print_rows};
+use crate::size;
 
 /// What is to be measured.
 #[derive(Subcommand)]
@@ -20,7 +21,7 @@ pub enum BenchCommand {
         load: LoadArgs,
         /// Bytes of each file that is written or read, or of each record that is appended. Unless given:
         /// 64M for write and read, 1K for append, 4K for create and get.
-        #[arg(long, value_parser = parse_bytes)]
+        #[arg(long, value_parser = size::parse)]
         size: Option<u64>,
         /// A bucket for it, which must not exist and is removed at the end.
         #[arg(long, default_value = "onefold-bench")]
@@ -34,7 +35,7 @@ pub enum BenchCommand {
         #[command(flatten)]
         load: LoadArgs,
         /// Bytes of each value.
-        #[arg(long, value_parser = parse_bytes, default_value = "256")]
+        #[arg(long, value_parser = size::parse, default_value = "256")]
         size: u64,
         /// Different keys, below a prefix that is deleted at the end.
         #[arg(long, default_value_t = 100_000)]
@@ -49,7 +50,7 @@ pub struct LoadArgs {
     #[arg(long, value_delimiter = ',', default_values_t = [1, 4, 16])]
     clients: Vec<usize>,
     /// How long each measurement takes.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 5, value_parser = crate::duration::seconds_within(1..=3600_u64))]
     seconds: u64,
 }
 

@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::builder::RangedU64ValueParser;
 use clap::{Args, Subcommand};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
 use onefold_local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
-use onefold_local::{StopSignals, founders_among};
+use onefold_local::{NODES_MAX, StopSignals, founders_among};
 use onefold_worker::spawn;
 
 use crate::etcd_options::EtcdArgs;
@@ -25,7 +26,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 pub struct DevArgs {
     /// How many nodes, up to 100; three survive the loss of one [default: as many as there are in the data
     /// folder, or 3].
-    #[arg(long, env = "ONEFOLD_NODES")]
+    #[arg(long, env = "ONEFOLD_NODES", value_parser = RangedU64ValueParser::<usize>::new().range(1..=NODES_MAX as u64))]
     nodes: Option<usize>,
 
     /// Where the nodes keep their data.
@@ -50,6 +51,18 @@ pub struct DevArgs {
 
     #[command(subcommand)]
     command: Option<DevCommand>,
+}
+
+impl DevArgs {
+    /// What the command destroys, if anything.
+    pub fn consequence(&self) -> Option<String> {
+        match &self.command {
+            Some(DevCommand::Node { action: NodeCommand::Remove { id }, .. }) => {
+                Some(format!("removes node {id} permanently"))
+            }
+            _ => None,
+        }
+    }
 }
 
 #[derive(Subcommand)]

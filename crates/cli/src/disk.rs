@@ -77,6 +77,12 @@ pub struct DiskArgs {
     path: String,
 }
 
+impl std::fmt::Display for DiskArgs {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "the disk {} of node {}", self.path, self.node)
+    }
+}
+
 impl DiskArgs {
     fn name(&self) -> DiskName {
         DiskName::new(NodeId(self.node), self.path.clone())
@@ -92,7 +98,7 @@ impl DiskArgs {
 
     fn print(&self, format: Format, state: &str, hint: &str) -> anyhow::Result<()> {
         let Self { node, path } = self;
-        let text = plain(format!("the disk {path} of node {node} is {state}; {hint}"));
+        let text = plain(format!("{self} is {state}; {hint}"));
         print_outcome(
             format,
             &serde_json::json!({ "node": node, "path": path, "state": state }),

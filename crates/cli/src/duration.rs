@@ -1,6 +1,9 @@
-//! Durations on the command line, such as `90s`, `1h30m` or `7d`.
+//! Durations on the command line, such as `90s`, `1h30m` or `7 days`.
 
 use std::any::TypeId;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
@@ -21,16 +24,58 @@ pub fn parse(text: &str) -> anyhow::Result<Duration> {
     }
     let malformed = || anyhow!("{text:?} is not a duration; write it like 30m, 1h30m or 7d");
     // humantime would read `5M` as five months, and `1 30m` as 130 minutes.
-    if text.contains('M') || text.contains(char::is_whitespace) {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let splits_number = |pair: &[&str]| {
+        !pair[0].ends_with(char::is_alphabetic) && !pair[1].starts_with(char::is_alphabetic)
+    };
+    if text.contains('M') || words.windows(2).any(splits_number) {
         return Err(malformed());
     }
-    let duration = match humantime::parse_duration(text) {
+    let duration = match humantime::parse_duration(&words.concat()) {
         Ok(duration) => duration,
         Err(DurationError::NumberOverflow) => bail!("{text:?} is too long, or too precise"),
         Err(_) => return Err(malformed()),
     };
     ensure!(duration <= DURATION_MAX, "{text:?} is too long");
     Ok(duration)
+}
+
+/// Reads the value of a flag that counts seconds: a number of them, or a duration.
+pub fn seconds<T: FromStr + TryFrom<u128>>(text: &str) -> anyhow::Result<T> {
+    count(text, Duration::from_secs(1), "seconds")
+}
+
+/// Reads the value of a flag that counts seconds and has limits.
+pub fn seconds_within<T>(
+    range: RangeInclusive<T>,
+) -> impl Fn(&str) -> anyhow::Result<T> + Clone + Send + Sync + 'static
+where
+    T: FromStr + TryFrom<u128> + PartialOrd + Display + Clone + Send + Sync + 'static,
+{
+    move |text| {
+        let seconds: T = seconds(text)?;
+        ensure!(seconds >= *range.start(), "give at least {}s", range.start());
+        ensure!(seconds <= *range.end(), "give at most {}s", range.end());
+        Ok(seconds)
+    }
+}
+
+/// Reads the value of a flag that counts hours: a number of them, or a duration.
+pub fn hours(text: &str) -> anyhow::Result<u32> {
+    count(text, Duration::from_hours(1), "hours")
+}
+
+fn count<T: FromStr + TryFrom<u128>>(text: &str, unit: Duration, units: &str) -> anyhow::Result<T> {
+    if let Ok(number) = text.parse() {
+        return Ok(number);
+    }
+    ensure!(
+        text.ends_with(char::is_alphabetic),
+        "write a whole number of {units}, or a duration like 2h"
+    );
+    let nanoseconds = parse(text)?.as_nanos();
+    ensure!(nanoseconds.is_multiple_of(unit.as_nanos()), "{text} is no whole number of {units}");
+    T::try_from(nanoseconds / unit.as_nanos()).map_err(|_| anyhow!("{text:?} is too long"))
 }
 
 fn bare_number(text: &str) -> Option<u32> {
@@ -111,6 +156,29 @@ mod tests {
         for text in ["5M", "1 30m", "1.5", "4294967296", "4294967296d", "99999999999999999999s"] {
             assert!(parse(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn what_is_printed_is_read() {
+        for seconds in [0, 90, 300, 10_800, 604_800] {
+            let printed = onefold_admin::words::duration(seconds);
+            assert_eq!(parse(&printed).unwrap(), Duration::from_secs(seconds), "{printed}");
+        }
+        assert_eq!(parse("1h 30m").unwrap(), Duration::from_mins(90));
+        assert_eq!(parse("1.5 s").unwrap(), Duration::from_millis(1500));
+    }
+
+    #[test]
+    fn a_flag_that_counts_seconds_or_hours_takes_a_number_of_them_or_a_duration() {
+        for (text, expected) in [("90", 90), ("10m", 600), ("1.5h", 5400), ("-1", -1)] {
+            assert_eq!(seconds::<i64>(text).unwrap(), expected, "{text}");
+        }
+        for text in ["", "-1", "1.5", "500ms", "4294967296", "999999d"] {
+            assert!(seconds::<u32>(text).is_err(), "{text}");
+        }
+        assert_eq!([hours("5").unwrap(), hours("2d").unwrap()], [5, 48]);
+        assert!(hours("90m").is_err());
+        assert!(seconds_within(1..=60_u64)("2m").is_err());
     }
 
     fn warnings_of(line: &str) -> Vec<String> {

@@ -10,7 +10,7 @@ use onefold_kv::limits::{
 };
 use onefold_node::EtcdOptions;
 
-use crate::duration;
+use crate::{duration, size};
 
 /// Bounds of the interval of progress notifications. The lower one is etcd's.
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -25,7 +25,7 @@ pub struct EtcdArgs {
         env = "ONEFOLD_ETCD_MAX_REQUEST_BYTES",
         default_value_t = REQUEST_BYTES_MAX,
         value_name = "BYTES",
-        value_parser = up_to(REQUEST_BYTES_LIMIT)
+        value_parser = request_bytes
     )]
     etcd_max_request_bytes: usize,
 
@@ -58,6 +58,12 @@ fn progress_interval(text: &str) -> anyhow::Result<Duration> {
     let is_within = (PROGRESS_INTERVAL_MIN..=PROGRESS_INTERVAL_MAX).contains(&interval);
     ensure!(is_within, "give a time from 100ms to 24h");
     Ok(interval)
+}
+
+fn request_bytes(text: &str) -> anyhow::Result<usize> {
+    let bytes = usize::try_from(size::parse(text)?)?;
+    ensure!((1..=REQUEST_BYTES_LIMIT).contains(&bytes), "give 1 to {REQUEST_BYTES_LIMIT} bytes");
+    Ok(bytes)
 }
 
 fn up_to(limit: usize) -> impl TypedValueParser<Value = usize> {

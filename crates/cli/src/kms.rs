@@ -5,7 +5,7 @@ use onefold_admin::{ClusterReport, NewNamedKey};
 use onefold_client::Client;
 use serde_json::json;
 
-use crate::output::{Format, print_outcome, print_rows, time};
+use crate::output::{Format, print_outcome, print_rows, time_in_utc};
 
 /// What can be done with named keys.
 #[derive(Subcommand)]
@@ -82,7 +82,7 @@ async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
             holder.unwrap_or_else(|| "the cluster".to_owned()),
             if key.is_disabled { "disabled" } else { "enabled" }.to_owned(),
             key.versions.to_string(),
-            time(key.rotated.get()),
+            time_in_utc(key.rotated.get()),
         ]
     })
 }

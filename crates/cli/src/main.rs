@@ -7,15 +7,19 @@
 // Nothing of a program can be reached from outside it.
 #![allow(unreachable_pub)]
 
-// First, since the others use its macros.
+// First, since the others use their macros.
 #[macro_use]
 mod terminal;
+#[macro_use]
+mod usage;
 
 mod access_keys;
 mod accounts;
 mod backup;
 mod bench;
 mod console;
+mod context;
+mod contexts;
 mod copying;
 mod demo;
 mod dev;
@@ -25,17 +29,21 @@ mod duration;
 mod engine;
 mod etcd_options;
 mod fs;
+mod global;
 mod hadoop;
+mod help;
 mod kms;
 mod kv;
 mod log_json;
 mod log_output;
 mod mr;
+mod near_name;
 mod node;
 mod observer;
 mod older_nodes;
 mod output;
 mod placement;
+mod question;
 mod reach;
 mod rebalance;
 mod recovery;
@@ -46,6 +54,7 @@ mod s3;
 mod security;
 mod service;
 mod settings;
+mod size;
 mod standby;
 mod start;
 mod status;
@@ -53,6 +62,7 @@ mod store_options;
 mod text_file;
 mod torture;
 mod upgrade;
+mod verbs;
 mod version;
 mod watchdog;
 mod webhooks;
@@ -60,17 +70,13 @@ mod zone;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
-use std::sync::OnceLock;
-use std::time::Duration;
 
 use anyhow::Context;
-use clap::parser::ValueSource;
+use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use global::Global;
 use log_json::{JsonEvents, LogFormat};
 use log_output::{EscapedFields, LogOutput};
-use onefold_client::Client;
-use output::{Format, Output};
-use reach::Endpoints;
 use settings::FileSettings;
 use tracing_subscriber::fmt::writer::MakeWriterExt;
 use tracing_subscriber::prelude::*;
@@ -80,7 +86,7 @@ use tracing_subscriber::prelude::*;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// One binary that makes a few machines behave as one: a key-value store with the etcd API, files
+/// One binary that makes a few machines behave as one. It is a key-value store with the etcd API, files
 /// with the S3 API, MapReduce over them, and programs that survive their machine.
 ///
 /// To see it work: `onefold demo`. To play with a cluster on this machine: `onefold dev`.
@@ -92,97 +98,6 @@ struct Cli {
     global: Global,
     #[command(subcommand)]
     command: Command,
-}
-
-/// Flags that every verb takes.
-#[derive(clap::Args)]
-struct Global {
-    /// The peer addresses of any nodes (their --listen, not their etcd or S3 port), separated by commas. If they come
-    /// from a variable or a file and do not answer, the cluster's other known nodes are tried.
-    #[arg(
-        long,
-        global = true,
-        env = "ONEFOLD_ENDPOINT",
-        value_name = "HOST:PORT,…",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:7000"
-    )]
-    endpoint: Vec<String>,
-
-    /// The client certificate for a cluster with TLS, which also holds its addresses; or `none` [default:
-    /// ~/.config/onefold/login.pem, if it is there].
-    #[arg(long, global = true, env = "ONEFOLD_LOGIN", value_name = "FILE")]
-    login: Option<std::path::PathBuf>,
-
-    /// How tables are printed: table or json. For `mr run` also the folder to write.
-    #[arg(long, global = true, env = "ONEFOLD_OUTPUT", value_name = "FORMAT")]
-    output: Vec<Output>,
-
-    /// A TOML file with defaults for flags, under their long names: those of all commands at its top,
-    /// others in tables such as [start] and [kv.get].
-    #[arg(long, global = true, env = "ONEFOLD_CONFIG", value_name = "FILE")]
-    config: Option<std::path::PathBuf>,
-
-    /// Whether `endpoint` was typed.
-    #[arg(skip)]
-    is_endpoint_typed: bool,
-
-    /// Whether it was given in any way.
-    #[arg(skip)]
-    is_endpoint_given: bool,
-
-    /// The cluster, once it was found.
-    #[arg(skip)]
-    reached: OnceLock<Client>,
-}
-
-impl Global {
-    /// The login that is meant, if any is.
-    fn find_login(&self) -> anyhow::Result<Option<onefold_tls::Login>> {
-        security::login::find(
-            self.login.as_deref(),
-            self.is_endpoint_given.then_some(&self.endpoint),
-        )
-    }
-
-    /// A client of the cluster that is meant.
-    async fn client(&self) -> anyhow::Result<Client> {
-        self.client_within(Duration::ZERO).await
-    }
-
-    /// The same for a cluster that may take this long to come up.
-    async fn client_within(&self, patience: Duration) -> anyhow::Result<Client> {
-        if let Some(path) = self.login.as_ref().filter(|_| !patience.is_zero()) {
-            // A node that is encrypted at rest writes its login when it starts. What is still wrong is told below.
-            let exists = || async { Ok(std::fs::metadata(path)?) };
-            let _ = onefold_local::retry_for(patience, exists).await;
-        }
-        let given = self.is_endpoint_given.then_some(&self.endpoint[..]);
-        let login = self.find_login()?;
-        let of_login = login.as_ref().map(|it| &it.addresses[..]).filter(|it| !it.is_empty());
-        let addresses = given.or(of_login).unwrap_or(&self.endpoint);
-        let is_typed = self.is_endpoint_typed;
-        let asked = Endpoints { addresses, is_typed, login: login.as_ref(), patience };
-        let client = asked.client().await?;
-        Ok(self.reached.get_or_init(|| client).clone())
-    }
-
-    /// The format asked for last.
-    fn format(&self) -> Format {
-        let mut formats = self.output.iter().rev().filter_map(|output| match output {
-            Output::Format(format) => Some(*format),
-            Output::Path(_) => None,
-        });
-        formats.next().unwrap_or_default()
-    }
-
-    /// The path given as `--output`, which only `mr run` takes.
-    fn output_path(&self) -> Option<&str> {
-        self.output.iter().find_map(|output| match output {
-            Output::Path(path) => Some(path.as_str()),
-            Output::Format(_) => None,
-        })
-    }
 }
 
 #[derive(Subcommand)]
@@ -211,15 +126,18 @@ enum Command {
     /// Pause and resume the rebalancing of data between nodes.
     #[command(subcommand)]
     Rebalance(rebalance::RebalanceCommand),
-    /// Get a login for an encrypted cluster, with a token or by single sign-on.
+    /// Get a client certificate for a cluster with TLS, with a token or by single sign-on.
     Login(security::login::LoginArgs),
-    /// Add and remove users, and say what they may do.
+    /// Name clusters, and switch between them.
+    #[command(subcommand)]
+    Context(context::ContextCommand),
+    /// Create and remove users, and say what they may do.
     #[command(subcommand)]
     User(security::users::UserCommand),
     /// Give rights to several users at once.
     #[command(subcommand)]
     Group(security::users::GroupCommand),
-    /// Let people sign in by OpenID Connect, and programs with tokens such as those of Kubernetes.
+    /// Let people and programs sign in by OpenID Connect or with tokens of Kubernetes.
     #[command(subcommand)]
     Provider(security::providers::ProviderCommand),
     /// Show or finish a rolling upgrade.
@@ -244,7 +162,7 @@ enum Command {
     /// Run programs that survive their machine.
     #[command(subcommand)]
     Service(Box<service::ServiceCommand>),
-    /// Manage access keys of the S3 API.
+    /// Manage access keys, accounts, webhooks and encryption keys of the S3 API.
     #[command(subcommand)]
     S3(s3::S3Command),
     /// Measure the throughput and latency of a running cluster.
@@ -252,6 +170,8 @@ enum Command {
     Bench(bench::BenchCommand),
     /// Break a real cluster in every way while clients use it, and check what they saw.
     Torture(torture::TortureArgs),
+    /// Print the release and the commit of this program.
+    Version,
     /// Print shell completions.
     Completions {
         /// For which shell.
@@ -269,17 +189,20 @@ fn main() -> ExitCode {
     onefold_sandbox::serve_as_helper();
     let cli = match parse(std::env::args_os().collect()) {
         Ok(cli) => cli,
-        Err(error) => return fail(&error, 2),
+        Err(error) => return fail(&error, usage::EXIT_CODE),
     };
     if let Some(path) = cli.global.output_path()
         && !matches!(cli.command, Command::Mr(mr::MrCommand::Run(_)))
     {
-        return fail(&anyhow::anyhow!("--output is table or json, not {path:?}"), 2);
+        return fail(&anyhow::anyhow!("--output is table or json, not {path:?}"), usage::EXIT_CODE);
     }
     if let Command::Mr(mr::MrCommand::Run(arguments)) = &cli.command
         && let Some(conflict) = arguments.conflict()
     {
-        return fail(&anyhow::anyhow!(conflict), 2);
+        return fail(&anyhow::anyhow!(conflict), usage::EXIT_CODE);
+    }
+    if let Err(error) = question::confirm(&cli.command, &cli.global) {
+        return fail(&error, 1);
     }
     onefold_mapreduce::install_module_engine(&onefold_machine::JobEngine);
     let log_format = match &cli.command {
@@ -311,10 +234,28 @@ fn main() -> ExitCode {
         Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) if log_format == LogFormat::Json => {
             eprint!("{}", log_format.line(tracing::Level::ERROR, &in_one_line(&error)));
-            ExitCode::FAILURE
+            ExitCode::from(usage::exit_code(&error))
         }
-        Err(error) => fail(&error, 1),
+        Err(error) => fail(&error, usage::exit_code(&error)),
     }
+}
+
+/// All commands and flags, with their aliases and variables.
+fn command_line() -> clap::Command {
+    settings::with_environment(verbs::with_aliases(Cli::command()))
+}
+
+/// Prints clap's answer and ends the process. Help is laid out only now, so that other commands don't pay for it.
+fn exit_with(answer: &clap::Error, arguments: &[std::ffi::OsString]) -> ! {
+    let is_brief = arguments.iter().any(|word| word == "-h");
+    let laid_out = match answer.kind() {
+        ErrorKind::DisplayHelp if !is_brief => help::full(command_line()),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            help::brief(command_line())
+        }
+        _ => answer.exit(),
+    };
+    laid_out.try_get_matches_from(arguments).as_ref().err().unwrap_or(answer).exit()
 }
 
 /// Reads the command line, and what stands in for flags that were not typed. Ends the process when clap
@@ -326,23 +267,21 @@ fn parse(mut arguments: Vec<std::ffi::OsString>) -> anyhow::Result<Cli> {
         mr::accept_single_dashes(&mut arguments)?;
     }
     security::check_token_places(&arguments)?;
-    let command = settings::with_environment(Cli::command());
+    let command = command_line();
     let file = FileSettings::read(&command, &arguments)?;
     let mut command = file.apply(command);
-    let matches = match command.try_get_matches_from_mut(arguments) {
+    let matches = match command.try_get_matches_from_mut(&arguments) {
         Ok(matches) => matches,
-        Err(error) => return Err(file.explain(&error).unwrap_or_else(|| error.exit())),
+        Err(error) => {
+            return Err(file.explain(&error).unwrap_or_else(|| exit_with(&error, &arguments)));
+        }
     };
     for warning in duration::warnings(&command, &matches) {
         eprintln!("warning: {warning}");
     }
     let mut cli =
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
-    cli.global.is_endpoint_typed =
-        matches.value_source("endpoint") == Some(ValueSource::CommandLine);
-    cli.global.is_endpoint_given = matches.value_source("endpoint")
-        != Some(ValueSource::DefaultValue)
-        || file.sets("endpoint");
+    cli.global.note_sources(&matches, &file);
     Ok(cli)
 }
 
@@ -351,7 +290,10 @@ async fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     let Cli { global, command } = cli;
     match run_verb(command, &global).await {
         Err(error) => match global.reached.get() {
-            Some(client) => Err(reach::explain(client, error).await),
+            Some(client) => {
+                let error = reach::explain(client, error).await;
+                Err(near_name::suggest(client, error).await)
+            }
             None => Err(error),
         },
         done => done,
@@ -378,11 +320,8 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Rebalance(command) => {
             rebalance::run(command, &global.client().await?, global.format()).await?
         }
-        Command::Login(arguments) => {
-            let endpoints = global.is_endpoint_given.then_some(&global.endpoint[..]);
-            security::login::run(arguments, global.login.as_deref(), endpoints, global.format())
-                .await?
-        }
+        Command::Login(arguments) => context::log_in(arguments, global).await?,
+        Command::Context(command) => context::run(command, global)?,
         Command::User(command) => {
             security::users::run(command, &global.client().await?, global.format()).await?
         }
@@ -414,6 +353,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
             bench::run(command, &global.client().await?, global.format()).await?;
         }
         Command::Torture(arguments) => return torture::run(arguments, global.format()).await,
+        Command::Version => version::print(global.format())?,
         Command::Completions { shell } => {
             // Into memory first: clap panics when nobody reads on.
             let mut script = Vec::new();
@@ -421,7 +361,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
             std::io::stdout().write_all(&script)?;
         }
         Command::Man { folder } => {
-            let described = settings::with_environment(Cli::command());
+            let described = help::full(command_line());
             std::fs::create_dir_all(&folder)
                 .and_then(|()| clap_mangen::generate_to(described, &folder))
                 .with_context(|| format!("cannot write in {folder:?}; choose another folder"))?;
@@ -509,6 +449,6 @@ mod tests {
 
     #[test]
     fn the_command_line_is_consistent() {
-        Cli::command().debug_assert();
+        command_line().debug_assert();
     }
 }

@@ -15,7 +15,7 @@ use onefold_node::{
     Repair, RepairOptions, SecurityConfig, connector_of_encrypted_data_dir, repair,
 };
 use onefold_tls::{Connector, Protocol};
-use onefold_types::NodeId;
+use onefold_types::{GroupId, NodeId};
 
 use crate::Global;
 use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows, time};
@@ -32,6 +32,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// A node that is in no group is removed within this time, unless a group has no leader.
 const LAST_STEP_TIME: Duration = Duration::from_secs(10);
+
+/// How long the names of keyspaces may hold up the list of nodes.
+const NAMES_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -124,7 +127,8 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
     let format = global.format();
     match command {
         NodeCommand::List { all } => {
-            let mut nodes = global.client().await?.nodes().await?;
+            let client = global.client().await?;
+            let mut nodes = client.nodes().await?;
             nodes.retain(|node| all || node.state != NodeState::Removed);
             if format == Format::Table && nodes.len() > SMALL_CLUSTER_NODES_MAX {
                 nodes.sort_by_key(|node| {
@@ -132,7 +136,7 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 });
                 println!("{}\n", count_by_state(&nodes));
             }
-            list(&nodes, format)
+            list(&nodes, &keyspace_names(&client, &nodes).await, format)
         }
         NodeCommand::Invite(token) => {
             let text = global.client().await?.invite_node(token.valid_for).await?;
@@ -179,7 +183,7 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 global.client().await?.set_maintenance(Maintenance::new(node, seconds)).await?;
             let text = match seconds {
                 0 => format!("node {node} is not under maintenance"),
-                _ => format!("node {node} is under maintenance until {} UTC", time(until.get())),
+                _ => format!("node {node} is under maintenance until {}", time(until.get())),
             };
             print_outcome(format, &serde_json::json!({ "node": node, "until": until }), &text)
         }
@@ -323,13 +327,32 @@ fn count_by_state(nodes: &[NodeInfo]) -> String {
     format!("{} nodes: {}", nodes.len(), counts.join(", "))
 }
 
-fn list(nodes: &[NodeInfo], format: Format) -> anyhow::Result<()> {
+/// The keyspaces by their groups. Without a majority they are not known, and the nodes are listed all the same.
+async fn keyspace_names(client: &Client, nodes: &[NodeInfo]) -> BTreeMap<GroupId, String> {
+    let mut seats = nodes.iter().flat_map(|node| &node.groups);
+    if !seats.any(|seat| seat.group.is_in_catalog() && !seat.group.is_namespace()) {
+        return BTreeMap::new();
+    }
+    let Ok(Ok(keyspaces)) = tokio::time::timeout(NAMES_TIMEOUT, client.keyspaces()).await else {
+        return BTreeMap::new();
+    };
+    // The default keyspace is `kv` here, as in `onefold status`.
+    let created = keyspaces.into_iter().filter(|keyspace| keyspace.group.is_in_catalog());
+    created.map(|keyspace| (keyspace.group, keyspace.name)).collect()
+}
+
+fn list(
+    nodes: &[NodeInfo],
+    keyspaces: &BTreeMap<GroupId, String>,
+    format: Format,
+) -> anyhow::Result<()> {
+    let name = |group| keyspaces.get(&group).cloned().unwrap_or_else(|| group_name(group));
     let head =
         ["node", "address", "zone/rack", "state", "up", "voter of", "learner of", "leads", "lag"];
     print_rows(format, &head, nodes, |node| {
         let seats = |is_meant: fn(Seat) -> bool| {
             let seats = node.groups.iter().filter(|seat| is_meant(seat.seat));
-            crate::status::names(seats.map(|seat| seat.group), group_name)
+            crate::status::names(seats.map(|seat| seat.group), name)
         };
         let lag = node.groups.iter().filter_map(|seat| seat.lag).max();
         let mut state = node.state.name().to_owned();

@@ -45,25 +45,6 @@ impl FromStr for Output {
     }
 }
 
-/// Reads a number of bytes: `1000`, or in units of 1,024 `64K`, `10M`, `5GiB`, `2T`.
-pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    if number.is_empty() || unit.starts_with(['.', ',']) {
-        return Err("write a whole number of bytes without a sign, such as 500M".to_owned());
-    }
-    let shift = match unit.trim_start().trim_end_matches("iB").trim_end_matches('B') {
-        "" => 0,
-        "K" | "k" => 10,
-        "M" => 20,
-        "G" => 30,
-        "T" => 40,
-        _ => return Err(format!("{unit:?} is not a unit; write K, M, G or T")),
-    };
-    let bytes = number.parse::<u64>().ok().and_then(|number| number.checked_mul(1 << shift));
-    bytes.ok_or_else(|| format!("{text} is too large"))
-}
-
 /// Prints rows as a table, or the values behind them as a JSON array.
 pub fn print_rows<T: Serialize>(
     format: Format,
@@ -109,8 +90,13 @@ pub fn print_json<T: Serialize>(value: &T) -> anyhow::Result<()> {
     Ok(writeln!(std::io::stdout(), "{}", escaped(&json))?)
 }
 
-/// Milliseconds since 1970 as a date and time in UTC.
+/// Milliseconds since 1970 as a date and time, with its zone.
 pub fn time(milliseconds: u64) -> String {
+    format!("{} UTC", time_in_utc(milliseconds))
+}
+
+/// Milliseconds since 1970 as a date and time, for where the zone is named otherwise, as in a column's head.
+pub fn time_in_utc(milliseconds: u64) -> String {
     let time = i64::try_from(milliseconds).ok().and_then(|it| Timestamp::from_millisecond(it).ok());
     time.unwrap_or(Timestamp::MAX).strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
@@ -190,22 +176,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_read_in_units_of_1024() {
-        for (text, bytes) in
-            [("0", 0), ("17", 17), ("64K", 65_536), ("5GiB", 5 << 30), ("2T", 2 << 40)]
-        {
-            assert_eq!(parse_bytes(text), Ok(bytes), "{text}");
-        }
-        for bad in ["", "K", "1.5G", "-1", "3X", "99999999999999T"] {
-            assert!(parse_bytes(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
     fn times_are_gregorian_dates() {
-        assert_eq!(time(0), "1970-01-01 00:00:00");
-        assert_eq!(time(951_868_799_000), "2000-02-29 23:59:59");
-        assert_eq!(time(4_107_542_400_000), "2100-03-01 00:00:00");
+        assert_eq!(time(0), "1970-01-01 00:00:00 UTC");
+        assert_eq!(time(951_868_799_000), "2000-02-29 23:59:59 UTC");
+        assert_eq!(time(4_107_542_400_000), "2100-03-01 00:00:00 UTC");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use onefold_admin::doctor::{Check, Finding};
 use onefold_admin::words::duration;
 use onefold_admin::{AbsentNode, BucketLoad, ClusterEvent, PlacementStatus};
 
-use crate::output::{Format, bytes, plain, print_rows, time};
+use crate::output::{Format, bytes, plain, print_rows, time, time_in_utc};
 
 /// Moves that `onefold status` names; further ones are only counted.
 const MOVES_SHOWN_MAX: usize = 5;
@@ -67,7 +67,7 @@ pub fn heed_maintenance(findings: &mut [Finding], status: &PlacementStatus) {
         let absent = status.absent.iter().find(|it| Some(it.node) == finding.node);
         if let Some(until) = absent.and_then(|it| it.maintenance_until) {
             finding.remedy =
-                format!("start it before its maintenance ends at {} UTC", time(until.get()));
+                format!("start it before its maintenance ends at {}", time(until.get()));
         }
     }
 }
@@ -76,7 +76,7 @@ fn absence(absent: &AbsentNode, is_automatic: bool) -> String {
     let (node, silent) = (absent.node, duration(absent.silent_s.unwrap_or_default()));
     if let Some(until) = absent.maintenance_until {
         return format!(
-            "node {node} is under maintenance until {} UTC, and keeps its replicas",
+            "node {node} is under maintenance until {}, and keeps its replicas",
             time(until.get())
         );
     }
@@ -176,6 +176,6 @@ pub fn print_buckets(buckets: &[BucketLoad]) -> anyhow::Result<()> {
 pub fn print_events(events: &[ClusterEvent]) -> anyhow::Result<()> {
     println!();
     print_rows(Format::Table, &["time (UTC)", "event", "what"], events, |it| {
-        vec![time(it.time.get()), plain(it.kind.clone()), plain(it.text.clone())]
+        vec![time_in_utc(it.time.get()), plain(it.kind.clone()), plain(it.text.clone())]
     })
 }

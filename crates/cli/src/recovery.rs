@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use onefold_disaster::{Candidate, Inspection, Missing, Recovery, StoppedNodes};
 
-use crate::output::{Format, plain, print_json, print_outcome, print_rows, time};
+use crate::output::{Format, plain, print_json, print_outcome, print_rows, time, time_in_utc};
 use crate::security::keys;
 
 /// The folders to compare.
@@ -74,7 +74,7 @@ fn row(candidate: &Candidate) -> Vec<String> {
     vec![
         candidate.node.to_string(),
         candidate.data_dir.display().to_string(),
-        time(candidate.newest_entry.get()),
+        time_in_utc(candidate.newest_entry.get()),
         position("system"),
         position("kv"),
         position("files"),
@@ -116,7 +116,7 @@ pub fn describe(recovery: &Recovery) -> String {
         format!("node {survivor} is the only member of the new cluster {cluster}"),
         format!("removed for good: node {}", list(lost)),
         format!(
-            "may be missing: writes that this node did not get; its newest entry is of {} UTC",
+            "may be missing: writes that this node did not get; its newest entry is of {}",
             time(recovery.newest_entry.get())
         ),
         format!("keyspaces go on from these revisions: {}", list(revisions)),

@@ -25,6 +25,17 @@ pub struct ReviveArgs {
     accept_rollback: bool,
 }
 
+impl ReviveArgs {
+    /// What the command gives up; nothing if it only says what it would do.
+    pub fn consequence(&self) -> Option<&'static str> {
+        if self.accept_rollback {
+            return Some("gives up the files that were lost in the rollback");
+        }
+        let revives = self.lost_replicas || !self.lost.is_empty();
+        revives.then_some("gives up the writes that no surviving replica has")
+    }
+}
+
 /// Runs the verb.
 pub async fn run(arguments: ReviveArgs, client: &Client, format: Format) -> anyhow::Result<()> {
     if arguments.accept_rollback {
@@ -89,7 +100,7 @@ fn group_lines(revival: &Revival, verb: &str) -> Vec<String> {
         let what = contents(*group);
         let since = match complete_until.get() {
             0 => "the group was created".to_owned(),
-            until => format!("{} UTC", time(until)),
+            until => time(until),
         };
         lines.push(format!(
             "{name} {verb} from node {survivor}; may be missing: {what} after {since}"

@@ -15,15 +15,18 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::near_name::suggestion;
+use crate::verbs::former_name;
+
 /// A larger file is not one of ours.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Gives each flag of a command and of those below it its variable.
 pub fn with_environment(command: Command) -> Command {
-    below(command, "ONEFOLD")
+    below(command, "onefold", "ONEFOLD")
 }
 
-fn below(command: Command, prefix: &str) -> Command {
+fn below(command: Command, path: &str, prefix: &str) -> Command {
     let command = command.mut_args(|arg| {
         let arg = match arg.get_action() {
             // 1 and yes are true, too.
@@ -44,8 +47,9 @@ fn below(command: Command, prefix: &str) -> Command {
         }
     });
     command.mut_subcommands(|command| {
-        let prefix = variable(prefix, command.get_name());
-        below(command, &prefix)
+        let path = format!("{path} {}", command.get_name());
+        let prefix = variable(prefix, former_name(&path).unwrap_or(command.get_name()));
+        below(command, &path, &prefix)
     })
 }
 
@@ -148,9 +152,11 @@ impl FileSettings {
             });
             let flag = flag.filter(|(_, arg)| is_settable(arg) && long != "config");
             let Some((depth, flag)) = flag else {
+                let known = commands.iter().flat_map(|command| command.get_arguments());
                 bail!(
-                    "{place}: `{0}` has no flag --{long}; `{0} --help` lists those that it has",
-                    command_name(path)
+                    "{place}: `{0}` has no flag --{long}; `{0} --help` lists those that it has{1}",
+                    command_name(path),
+                    suggestion(&long, known.filter_map(Arg::get_long))
                 );
             };
             let values = values(value).with_context(|| format!("{place}: {long}"))?;
@@ -238,10 +244,8 @@ mod tests {
 
     use std::collections::BTreeMap;
 
-    use clap::CommandFactory;
-
     use super::*;
-    use crate::Cli;
+    use crate::command_line;
 
     /// Every flag that can be set, with the verbs that lead to it.
     fn flags(command: &Command, path: &[String], found: &mut Vec<(Vec<String>, Arg)>) {
@@ -264,13 +268,13 @@ mod tests {
         std::fs::write(&path, file).unwrap();
         let mut arguments = typed(words);
         arguments.splice(1..1, ["--config".into(), path.into()]);
-        FileSettings::read(&with_environment(Cli::command()), &arguments)
+        FileSettings::read(&command_line(), &arguments)
     }
 
     #[test]
     fn every_flag_has_a_variable_that_means_nothing_else() {
         let mut found = Vec::new();
-        flags(&with_environment(Cli::command()), &[], &mut found);
+        flags(&command_line(), &[], &mut found);
         assert!(found.len() > 100, "the flags are not where they are looked for");
         let mut meanings = BTreeMap::new();
         for (path, flag) in found {
@@ -284,7 +288,7 @@ mod tests {
 
     #[test]
     fn every_flag_is_taken_from_a_file() {
-        let command = with_environment(Cli::command());
+        let command = command_line();
         let mut found = Vec::new();
         flags(&command, &[], &mut found);
         for (path, flag) in found.iter().filter(|(_, flag)| flag.get_long() != Some("config")) {
@@ -310,7 +314,7 @@ mod tests {
         for typed_too in ["", " --data-dir e"] {
             let words = format!("{words}{typed_too}");
             let settings = read(file, &words).unwrap();
-            let command = settings.apply(with_environment(Cli::command()));
+            let command = settings.apply(command_line());
             let matches = command.try_get_matches_from(typed(&words)).unwrap();
             let (_, start) = matches.subcommand().unwrap();
             let endpoint: Vec<&String> = matches.get_many("endpoint").unwrap().collect();
@@ -325,7 +329,7 @@ mod tests {
     fn a_flag_of_all_verbs_can_stand_in_the_table_of_one() {
         let file = b"output = \"json\"\n[kv.get]\noutput = \"table\"\nkeyspace = \"k\"\n";
         let settings = read(file, "onefold kv get").unwrap();
-        let command = settings.apply(with_environment(Cli::command()));
+        let command = settings.apply(command_line());
         let of = |command: &Command, id: &str| {
             let flag = command.get_arguments().find(|arg| arg.get_id() == id).unwrap();
             flag.get_default_values().to_vec()
@@ -342,6 +346,8 @@ mod tests {
             ("[kv.get]\nears = 2", "kv get k", "toml:2: `onefold kv get` has no flag --ears"),
             ("[start]\nlisten = [\"a\", \"b\"]", "start", "toml:2: listen takes one value"),
             ("[start]\nlisten = 12:30:00", "start", "toml:2: listen"),
+            ("[start]\nlissen = 1", "start", "did you mean \"listen\"?"),
+            ("[user.add]\nears = 2", "user create u", "`onefold user create` has no flag --ears"),
             ("[start\n", "start", "toml:1:"),
             ("config = \"x\"", "start", "toml:1: `onefold` has no flag --config"),
         ] {
@@ -352,7 +358,7 @@ mod tests {
         assert!(read(b"[start]\nears = 2", "onefold dev").unwrap().settings.is_empty());
 
         let settings = read(b"[dev]\nnodes = \"many\"", "onefold dev").unwrap();
-        let command = settings.apply(with_environment(Cli::command()));
+        let command = settings.apply(command_line());
         let error = command.try_get_matches_from(typed("onefold dev")).unwrap_err();
         let text = settings.explain(&error).unwrap().to_string();
         assert!(text.contains("toml:2: ") && text.contains("'many'"), "{text}");

@@ -277,7 +277,7 @@ fn seconds(milliseconds: u64) -> String {
 }
 
 fn moment(milliseconds: u64) -> String {
-    format!("{}.{:03} UTC", output::time(milliseconds), milliseconds % 1000)
+    format!("{}.{:03} UTC", output::time_in_utc(milliseconds), milliseconds % 1000)
 }
 
 /// A line for `onefold status`, if there is another site.

@@ -23,11 +23,13 @@ use tokio_util::sync::CancellationToken;
 use crate::engine::LazyEngine;
 use crate::etcd_options::EtcdArgs;
 use crate::log_json::LogFormat;
-use crate::output::{bytes, parse_bytes};
+use crate::output::bytes;
 use crate::recovery;
 use crate::security::flags::SecurityArgs;
-use crate::security::login;
+use crate::security::{login, plaintext_ports};
+use crate::size;
 use crate::store_options::StoreArgs;
+use crate::usage::WrongUsage;
 use crate::watchdog::Watchdog;
 
 /// The least pace of copies that can be chosen, in bytes a second: a chunk takes a minute.
@@ -169,7 +171,8 @@ pub struct StartArgs {
         long,
         env = "ONEFOLD_COPY_BYTES_PER_SECOND",
         default_value_t = FilesConfig::COPY_BYTES_PER_SECOND,
-        value_name = "BYTES"
+        value_name = "BYTES",
+        value_parser = size::parse_rate
     )]
     copy_bytes_per_second: u64,
 
@@ -184,7 +187,8 @@ pub struct StartArgs {
         long,
         env = "ONEFOLD_UNDELETE_HOURS",
         default_value_t = FilesConfig::UNDELETE_HOURS,
-        value_name = "N"
+        value_name = "N",
+        value_parser = crate::duration::hours
     )]
     undelete_hours: u32,
 
@@ -267,6 +271,7 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
     let optional = [advertise, etcd_listen, s3_listen, http_listen].into_iter().flatten();
     optional.chain(join).chain([listen]).for_each(add_brackets);
     let config = config(&arguments)?;
+    let _claim = claim_plaintext_port(&config);
     let shutdown = CancellationToken::new();
     let watchdog = Watchdog::start()?;
     stop_on_signals(shutdown.clone(), watchdog.clone(), arguments.stop_with_stdin)?;
@@ -294,6 +299,17 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
     Ok(())
 }
 
+/// Has this user's commands reach a node without TLS, although they have the login of another cluster.
+fn claim_plaintext_port(config: &NodeConfig) -> Option<std::fs::File> {
+    // A node that has had TLS keeps it without any flag.
+    let had_tls = SecurityConfig::admin_login(&config.data_dir).symlink_metadata().is_ok();
+    if had_tls || !matches!(config.security.encryption, Encryption::Off) {
+        return None;
+    }
+    let (_, port) = split(&config.listen).ok()?;
+    plaintext_ports::claim(&login::usual_path()?, port)
+}
+
 fn print_login_hint(login: &Path) {
     if login::offer(login) {
         tracing::info!(
@@ -310,7 +326,7 @@ fn open_access_log(arguments: &StartArgs) -> anyhow::Result<Option<AccessLog>> {
     // A new node would take a directory with that file for somebody else's.
     let is_inside =
         std::path::absolute(path)?.starts_with(std::path::absolute(&arguments.data_dir)?);
-    ensure!(
+    ensure_usage!(
         !is_inside || path.as_os_str() == "-",
         "--access-log {} is in the data directory, which is only for the node's data; choose a place such as \
          /var/log/onefold/access.jsonl",
@@ -382,7 +398,9 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         s3_listen,
         s3_domain: arguments.s3_domain.clone(),
         s3_buckets: arguments.s3_bucket.clone(),
-        s3_keys: s3_keys.collect::<Result<_, _>>().context("--s3-key")?,
+        s3_keys: s3_keys
+            .collect::<Result<_, _>>()
+            .map_err(|error| WrongUsage(format!("--s3-key: {error}")))?,
         access_log: access_log.map(Arc::new),
         vault: arguments.security.vault()?.map(Arc::new),
         trusted_proxies: arguments.trusted_proxies.iter().cloned().collect(),
@@ -392,28 +410,28 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         create_initial_s3_key: !arguments.no_initial_s3_key,
         engine: Some(Arc::new(LazyEngine::default())),
     };
-    ensure!(
+    ensure_usage!(
         config.copy_bytes_per_second == 0 || config.copy_bytes_per_second >= COPY_RATE_MIN,
         "--copy-bytes-per-second {} would leave data without replicas for too long; give at least \
-         {COPY_RATE_MIN}, or 0 for no bound",
+         {COPY_RATE_MIN}, or 0 for no limit",
         config.copy_bytes_per_second
     );
     if let Some(domain) = &config.s3_domain {
         let is_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-        ensure!(
+        ensure_usage!(
             domain.starts_with(|c: char| c.is_ascii_alphanumeric()) && domain.chars().all(is_name),
             "--s3-domain {domain} is not a domain; give a name like s3.example.com, without a port"
         );
     }
     for address in arguments.join.iter().chain(&arguments.advertise) {
         let (_, port) = split(address).context("--join and --advertise")?;
-        ensure!(
+        ensure_usage!(
             port != 0,
             "nobody can reach a node at {address}; give --join and --advertise real ports"
         );
     }
     let unspecified = config.advertise.parse::<SocketAddr>().is_ok_and(|a| a.ip().is_unspecified());
-    ensure!(
+    ensure_usage!(
         !unspecified,
         "other nodes can't reach this one at {}; say with --advertise where they can",
         config.advertise
@@ -426,9 +444,9 @@ fn address_of_url(url: &str) -> anyhow::Result<String> {
     let address = address.filter(|it| !it.contains([',', '/']) && split(it).is_ok());
     Ok(address
         .with_context(|| {
-            format!(
+            WrongUsage(format!(
                 "{url:?} is not one URL; write https://HOST:PORT, with 0.0.0.0 to listen everywhere"
-            )
+            ))
         })?
         .to_owned())
 }
@@ -443,7 +461,10 @@ fn check_scheme(url: &str, security: &SecurityConfig) -> anyhow::Result<()> {
     } else {
         ("https://", "encrypted")
     };
-    ensure!(url.starts_with(scheme), "the etcd API is {how}, so {url} has to begin with {scheme}");
+    ensure_usage!(
+        url.starts_with(scheme),
+        "the etcd API is {how}, so {url} has to begin with {scheme}"
+    );
     Ok(())
 }
 
@@ -453,12 +474,10 @@ fn parse_pack_after(text: &str) -> anyhow::Result<Duration> {
     Ok(age)
 }
 
-fn parse_memory(text: &str) -> Result<u64, String> {
-    let memory = parse_bytes(text)?;
-    if memory < MEMORY_BYTES_MIN {
-        let least = bytes(MEMORY_BYTES_MIN);
-        return Err(format!("a node needs at least {least}; give a size such as 4G"));
-    }
+fn parse_memory(text: &str) -> anyhow::Result<u64> {
+    let memory = size::parse(text)?;
+    let least = bytes(MEMORY_BYTES_MIN);
+    ensure!(memory >= MEMORY_BYTES_MIN, "a node needs at least {least}; give a size such as 4G");
     Ok(memory)
 }
 
@@ -486,7 +505,7 @@ fn add_brackets(address: &mut String) {
     }
 }
 
-fn split(address: &str) -> anyhow::Result<(&str, u16)> {
+fn split(address: &str) -> Result<(&str, u16), WrongUsage> {
     let is_host = |host: &str| {
         !host.contains('/')
             && host != "[]"
@@ -495,7 +514,7 @@ fn split(address: &str) -> anyhow::Result<(&str, u16)> {
     };
     onefold_types::address::split(address)
         .filter(|(host, _)| is_host(host))
-        .with_context(|| format!("{address:?} is not an address; write it as HOST:PORT"))
+        .ok_or_else(|| WrongUsage(format!("{address:?} is not an address; write it as HOST:PORT")))
 }
 
 fn stop_on_signals(

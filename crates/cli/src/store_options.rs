@@ -4,7 +4,8 @@ use anyhow::Context;
 use clap::{Args, ValueEnum};
 use onefold_kv::{AutoCompaction, KvOptions, QUOTA_BYTES_DEFAULT};
 
-use crate::duration;
+use crate::usage::WrongUsage;
+use crate::{duration, size};
 
 /// What bounds the key-value store. The node that leads says it for all.
 #[derive(Args)]
@@ -16,7 +17,8 @@ pub struct StoreArgs {
         env = "ONEFOLD_ETCD_QUOTA_BYTES",
         default_value_t = 0,
         value_name = "BYTES",
-        allow_negative_numbers = true
+        allow_negative_numbers = true,
+        value_parser = quota
     )]
     etcd_quota_bytes: i64,
 
@@ -48,7 +50,7 @@ impl StoreArgs {
         let mode = self.etcd_auto_compaction_mode;
         let retention = self.etcd_auto_compaction_retention.as_deref();
         let auto_compaction = auto_compaction(mode, retention.unwrap_or(mode.default()))
-            .context("--etcd-auto-compaction-retention")?;
+            .map_err(|error| WrongUsage(format!("--etcd-auto-compaction-retention: {error:#}")))?;
         Ok(KvOptions { quota_bytes, auto_compaction, ..KvOptions::default() })
     }
 }
@@ -60,6 +62,14 @@ impl Mode {
             Self::Revision => "10000",
         }
     }
+}
+
+/// Reads a size, or a negative number as etcd takes it.
+fn quota(text: &str) -> anyhow::Result<i64> {
+    if let Ok(number) = text.parse() {
+        return Ok(number);
+    }
+    i64::try_from(size::parse(text)?).with_context(|| format!("{text} is too large"))
 }
 
 fn auto_compaction(mode: Mode, retention: &str) -> anyhow::Result<AutoCompaction> {

@@ -35,7 +35,7 @@ pub struct TortureArgs {
 
     /// How many seconds under faults. After each minute the cluster is checked.
     #[arg(long, env = "ONEFOLD_SECONDS", default_value_t = 60, value_name = "N",
-          value_parser = clap::value_parser!(u64).range(5..))]
+          value_parser = crate::duration::seconds_within(5..=u64::MAX))]
     seconds: u64,
 
     /// Decides which faults happen when [default: a new one each time, which is printed].
@@ -79,7 +79,7 @@ pub struct TortureArgs {
     /// Within so many seconds after a majority is whole, every system has to answer. Raise it on a machine
     /// that has other work.
     #[arg(long, default_value_t = 10, value_name = "N",
-          value_parser = clap::value_parser!(u64).range(1..=3600))]
+          value_parser = crate::duration::seconds_within(1..=3600_u64))]
     liveness_seconds: u64,
 
     /// Run the nodes from this program, such as another release [default: this one].

@@ -1,13 +1,25 @@
-//! What `onefold --version` says.
+//! What `onefold version` and `onefold --version` say.
+
+use crate::output::{Format, print_outcome};
+
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
+/// The commit that the program was built from, if that is known.
+fn commit() -> Option<&'static str> {
+    // For builds that have neither `.git` nor an archive's stamp, such as the container's.
+    let given = option_env!("ONEFOLD_BUILD_COMMIT").filter(|commit| !commit.is_empty());
+    Some(given.unwrap_or(onefold_commit::commit!())).filter(|commit| !commit.is_empty())
+}
 
 /// The release's number and the commit, such as `0.3.0 (1a2b3c4d5e)`.
 pub fn long() -> String {
-    // For builds that have neither `.git` nor an archive's stamp, such as the container's.
-    let given = option_env!("ONEFOLD_BUILD_COMMIT").filter(|commit| !commit.is_empty());
-    match given.unwrap_or(onefold_commit::commit!()) {
-        "" => env!("CARGO_PKG_VERSION").to_owned(),
-        commit => format!("{} ({commit})", env!("CARGO_PKG_VERSION")),
-    }
+    commit().map_or_else(|| RELEASE.to_owned(), |commit| format!("{RELEASE} ({commit})"))
+}
+
+/// Runs the verb.
+pub fn print(format: Format) -> anyhow::Result<()> {
+    let value = serde_json::json!({ "version": RELEASE, "commit": commit() });
+    print_outcome(format, &value, &format!("onefold {}", long()))
 }
 
 #[cfg(test)]

@@ -18,8 +18,8 @@ const FILE_BYTES_MAX: u64 = 512 << 10;
 /// What can be done with webhooks.
 #[derive(Subcommand)]
 pub enum WebhookCommand {
-    /// Add a webhook, and print the ARN by which buckets name it.
-    Add(AddArgs),
+    /// Create a webhook, and print the ARN by which buckets name it.
+    Create(AddArgs),
     /// List the webhooks, without their tokens.
     List,
     /// Remove a webhook. The events of buckets that still name it wait until it is added again.
@@ -94,7 +94,7 @@ impl From<Webhook> for ListedWebhook {
 /// Runs the command.
 pub async fn run(command: WebhookCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
-        WebhookCommand::Add(arguments) => add(arguments, client, format).await,
+        WebhookCommand::Create(arguments) => add(arguments, client, format).await,
         WebhookCommand::List => list(client, format).await,
         WebhookCommand::Status => status(client, format).await,
         WebhookCommand::Remove { name } => {

@@ -152,14 +152,16 @@ pub enum NodeError {
     Serve(#[from] ServeError),
     /// Another port.
     #[error(
-        "cannot listen on {address} for {purpose}: {source}; stop what listens there, or choose \
-         another address of this machine"
+        "cannot listen on {address} for {purpose}: {source}; stop what listens there, or give \
+         {flag} another address of this machine"
     )]
     Listen {
         /// Where.
         address: String,
         /// For which clients.
         purpose: &'static str,
+        /// The flag that sets the address.
+        flag: &'static str,
         /// What the system said.
         source: std::io::Error,
     },

@@ -23,8 +23,9 @@ pub(crate) struct Listeners {
 pub(crate) async fn listen(
     address: &mut String,
     purpose: &'static str,
+    flag: &'static str,
 ) -> Result<TcpListener, NodeError> {
-    let listener = bind(address, purpose).await?;
+    let listener = bind(address, purpose, flag).await?;
     if let (Some((host, 0)), Ok(bound)) =
         (onefold_types::address::split(address), listener.local_addr())
     {
@@ -33,7 +34,11 @@ pub(crate) async fn listen(
     Ok(listener)
 }
 
-async fn bind(address: &str, purpose: &'static str) -> Result<TcpListener, NodeError> {
+async fn bind(
+    address: &str,
+    purpose: &'static str,
+    flag: &'static str,
+) -> Result<TcpListener, NodeError> {
     let until = Instant::now() + NETWORK_TIMEOUT;
     let mut has_logged = false;
     loop {
@@ -44,7 +49,7 @@ async fn bind(address: &str, purpose: &'static str) -> Result<TcpListener, NodeE
         // A node may be started before its machine's network or name service.
         let may_come = source.kind() == ErrorKind::AddrNotAvailable || is_resolver_error(&source);
         if !may_come || Instant::now() >= until {
-            return Err(NodeError::Listen { address: address.to_owned(), purpose, source });
+            return Err(NodeError::Listen { address: address.to_owned(), purpose, flag, source });
         }
         if !std::mem::replace(&mut has_logged, true) {
             tracing::warn!(

@@ -85,13 +85,13 @@ async fn run_with_http_port(
     data_dir.unlock(keys.map(|it| &it.current), keys.and_then(|it| it.old.as_ref()))?;
     // Ports first: one that is taken is the commonest mistake, and cheap to find.
     let advertises_own = config.advertise == config.listen;
-    drop(listen(&mut config.listen, "other nodes").await?);
+    drop(listen(&mut config.listen, "other nodes", "--listen").await?);
     if advertises_own {
         config.advertise.clone_from(&config.listen);
     }
-    let etcd = listen(&mut config.etcd_listen, "etcd clients").await?;
-    let s3 = listen(&mut config.s3_listen, "S3 clients").await?;
-    let http = listen(&mut config.http_listen, "HTTP").await?;
+    let etcd = listen(&mut config.etcd_listen, "etcd clients", "--etcd-listen").await?;
+    let s3 = listen(&mut config.s3_listen, "S3 clients", "--s3-listen").await?;
+    let http = listen(&mut config.http_listen, "HTTP", "--http-listen").await?;
     let security = shutdown.run_until_cancelled(security::open(&config, &data_dir)).await;
     let Some(security) = security.transpose()? else { return Ok(()) };
     let ports = &security.ports;

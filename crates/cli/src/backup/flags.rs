@@ -10,8 +10,9 @@ use onefold_cipher::Key;
 use onefold_s3_client::{Role, S3Flags, Settings, environment};
 use onefold_types::Timestamp;
 
-use crate::output::parse_bytes;
 use crate::security::keys;
+use crate::size;
+use crate::usage::WrongUsage;
 
 /// Where backups are, and what opens them.
 #[derive(Args)]
@@ -63,7 +64,11 @@ impl TargetArgs {
         } else {
             let path = std::path::absolute(text).ok().filter(|_| !text.contains("://"));
             let path = path.and_then(|path| path.into_os_string().into_string().ok());
-            let bad = || format!("{text:?} is not a target; write a folder or s3://BUCKET/PREFIX");
+            let bad = || {
+                WrongUsage(format!(
+                    "{text:?} is not a target; write a folder or s3://BUCKET/PREFIX"
+                ))
+            };
             (BackupTarget::Folder(path.with_context(bad)?), None)
         };
         Ok(Location {
@@ -86,7 +91,7 @@ impl Location {
 #[derive(Args)]
 pub struct RateArgs {
     /// Move at most so much a second, like 50M, counted before compression; 0 for no limit.
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
+    #[arg(long, value_name = "BYTES", value_parser = size::parse_rate, default_value = "0")]
     pub bytes_per_second: u64,
 }
 
@@ -131,6 +136,7 @@ pub fn path(text: &str) -> Result<(String, String), &'static str> {
 
 /// Reads a time with its offset, or one in UTC as tables show them.
 pub fn moment(text: &str) -> Result<Timestamp, &'static str> {
+    let text = text.strip_suffix(" UTC").unwrap_or(text);
     let in_utc = || jiff::tz::Offset::UTC.to_timestamp(text.parse().ok()?).ok();
     let moment = text.parse::<jiff::Timestamp>().ok().or_else(in_utc);
     moment
@@ -145,7 +151,12 @@ mod tests {
 
     #[test]
     fn a_time_without_an_offset_is_in_utc() {
-        for text in ["1970-01-02 00:00:01", "1970-01-02T00:00:01Z", "1970-01-02T01:00:01+01:00"] {
+        for text in [
+            "1970-01-02 00:00:01",
+            "1970-01-02 00:00:01 UTC",
+            "1970-01-02T00:00:01Z",
+            "1970-01-02T01:00:01+01:00",
+        ] {
             assert_eq!(moment(text), Ok(Timestamp(86_401_000)), "{text}");
         }
         for text in ["", "yesterday", "1969-01-01", "2026-02-30"] {

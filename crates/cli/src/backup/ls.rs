@@ -147,7 +147,7 @@ async fn print_files(
             let size = row.size.map_or(row.kind.into(), bytes);
             let version = row.version.map(|it| format!("{it:16}  ")).unwrap_or_default();
             let note = if row.is_missing { "  (missing)" } else { "" };
-            writeln!(out, "{modified:19}  {size:>10}  {version}{}{note}", plain(row.path.clone()))?;
+            writeln!(out, "{modified:23}  {size:>10}  {version}{}{note}", plain(row.path.clone()))?;
         }
         last = Some(row.path);
     }

@@ -21,9 +21,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Global;
 use crate::output::{
-    Format, Progress, Unit, bytes, counted, plain, print_outcome, print_rows, time,
+    Format, Progress, Unit, bytes, counted, plain, print_outcome, print_rows, time_in_utc,
 };
 use flags::{KeepArgs, Location, RateArgs, TargetArgs};
+pub use schedule::ScheduleCommand;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the removal of a lock may hold up the end. One that stays goes stale.
@@ -87,7 +88,7 @@ pub enum BackupCommand {
     },
     /// Have the cluster back itself up regularly.
     #[command(subcommand)]
-    Schedule(schedule::ScheduleCommand),
+    Schedule(ScheduleCommand),
 }
 
 /// Runs the verb.
@@ -298,7 +299,7 @@ async fn list(place: &Location, format: Format) -> anyhow::Result<()> {
         let cells = row.summary.as_ref().map_or_else(Default::default, |it| {
             let (keys, files) = (it.keys.to_string(), it.files.to_string());
             let (size, added) = (bytes(it.bytes), bytes(it.stored_bytes));
-            [time(it.taken.get()), it.cluster.clone(), keys, files, size, added]
+            [time_in_utc(it.taken.get()), it.cluster.clone(), keys, files, size, added]
         });
         let lacks = (!row.missing.is_empty()).then(|| format!("lacks {}", row.missing));
         [row.name.to_string()]

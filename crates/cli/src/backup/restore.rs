@@ -73,9 +73,9 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
     } = arguments;
     let choice = match (backup, at, &keyspace) {
         (Some(_), Some(_), None) => {
-            anyhow::bail!(
-                "--backup and --at both choose the backup; give one, or name a --keyspace"
-            )
+            let problem =
+                "--backup and --at both choose the backup; give one, or name a --keyspace";
+            return Err(crate::usage::WrongUsage(problem.to_owned()).into());
         }
         (Some(name), ..) => Choice::Named(name),
         (None, None, _) => Choice::Newest,
@@ -142,21 +142,20 @@ async fn warn_of_etcd_users(global: &Global, loaded: &Loaded) {
         if keyspace.auth().ask(AuthQuery::Status).await.is_ok_and(|status| status.is_enabled) {
             eprintln!(
                 "warning: the keyspace {name:?} has the etcd users and passwords of the backup; repeat each later \
-                 `onefold kv user delete`, `passwd` and `revoke`"
+                 `onefold kv user remove`, `passwd` and `revoke`"
             );
         }
     }
 }
 
 fn describe(Report { backup, taken, loaded }: &Report) -> String {
-    let mut text = format!("restored from backup {backup}, taken {} UTC", time(taken.get()));
+    let mut text = format!("restored from backup {backup}, taken {}", time(taken.get()));
     for (name, revision) in &loaded.keyspaces {
         text += &format!("\nkeyspace {} is at revision {revision}", name.escape_debug());
     }
     if let Some(noted) = loaded.as_of {
         let noted = time(noted.get());
-        text +=
-            &format!(", as at {noted} UTC: the last time before --at that its revision was noted");
+        text += &format!(", as at {noted}: the last time before --at that its revision was noted");
     }
     if loaded.buckets > 0 {
         let files = counted(loaded.files, "file");

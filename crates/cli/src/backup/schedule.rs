@@ -91,7 +91,7 @@ async fn show(client: &Client, format: Format) -> anyhow::Result<()> {
 }
 
 fn describe(schedule: &BackupSchedule) -> String {
-    let utc = |moment: Timestamp| format!("{} UTC", time(moment.get()));
+    let utc = |moment: Timestamp| time(moment.get());
     let encrypted = if schedule.encrypted { "encrypted" } else { "not encrypted" };
     let every = i64::try_from(schedule.interval_seconds).unwrap_or(i64::MAX);
     let mut lines = vec![

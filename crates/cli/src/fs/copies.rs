@@ -62,8 +62,11 @@ pub(super) async fn put(
     let mut failures = failures();
     for source in sources {
         if source == "-" {
-            ensure!(!target.is_folder(), "standard input has no name; give the target one");
-            ensure!(fidelity == Fidelity::Plain, "standard input has no mode; leave out --archive");
+            ensure_usage!(!target.is_folder(), "standard input has no name; give the target one");
+            ensure_usage!(
+                fidelity == Fidelity::Plain,
+                "standard input has no mode; leave out --archive"
+            );
             transfer::upload(files, tokio::io::stdin(), &target.file("")?, &*terminal()).await?;
         } else if let Err(error) =
             find_local(Path::new(source), sources.len(), &target, recursive, &mut all)
@@ -122,7 +125,7 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
     if target == "-" || target == "/dev/stdout" {
         return print(files, &found).await;
     }
-    ensure!(!target.is_empty(), "the target is empty; write . for the working directory");
+    ensure_usage!(!target.is_empty(), "the target is empty; write . for the working directory");
     let local = Path::new(target);
     let is_folder = target.as_encoded_bytes().ends_with(b"/") || local.is_dir();
     ensure!(

@@ -9,7 +9,7 @@ use onefold_transfer::paths::{Target, as_folder, folder_exists};
 use serde::Serialize;
 
 use super::{Files, Native};
-use crate::output::{Format, bytes, counted, print_json, print_rows, time};
+use crate::output::{Format, bytes, counted, print_json, print_rows, time_in_utc};
 
 /// Says how much was copied or brought back.
 fn print_totals(totals: Totals, format: Format) -> anyhow::Result<()> {
@@ -105,10 +105,10 @@ pub(super) async fn list_removed(
         rows.extend(former.map(RemovedRow::from));
         rows.extend(below.into_iter().map(row));
     }
-    print_rows(format, &["removed", "size", "files", "path"], &rows, |row| {
+    print_rows(format, &["removed (UTC)", "size", "files", "path"], &rows, |row| {
         let RemovedInfo { key, removed, totals, .. } = &row.removed;
         let path = format!("/{}/{key}", row.bucket);
-        vec![time(removed.get()), totals.bytes.to_string(), totals.files.to_string(), path]
+        vec![time_in_utc(removed.get()), totals.bytes.to_string(), totals.files.to_string(), path]
     })
 }
 

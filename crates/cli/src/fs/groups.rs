@@ -1,6 +1,6 @@
 //! `onefold fs groups`: which group of the namespace has which bucket.
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use clap::Args;
 use onefold_client::Client;
 use onefold_files::{FilePath, NamespaceGroupInfo};
@@ -30,6 +30,14 @@ pub struct GroupsArgs {
     discard_survivors: bool,
 }
 
+impl GroupsArgs {
+    /// What the command destroys, if anything.
+    pub fn consequence(&self) -> Option<String> {
+        let group = self.give_up.as_ref()?;
+        Some(format!("deletes the group {group} with all its buckets"))
+    }
+}
+
 pub(super) async fn run(
     client: &Client,
     arguments: GroupsArgs,
@@ -38,7 +46,7 @@ pub(super) async fn run(
     let groups = client.namespace_groups().await??;
     let (text, object) = match arguments {
         GroupsArgs { bucket: Some(path), to: Some(to), .. } => {
-            ensure!(path.is_bucket(), "only whole buckets move; give /{}", path.bucket());
+            ensure_usage!(path.is_bucket(), "only whole buckets move; give /{}", path.bucket());
             client.move_bucket(path.bucket(), named(&groups, &to)?.group).await??;
             (
                 format!("/{} is in {to}", path.bucket()),

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::{Files, Native};
 use crate::observer;
-use crate::output::{Format, bytes, counted, plain, print_json, print_rows, time};
+use crate::output::{Format, bytes, counted, plain, print_json, print_rows, time, time_in_utc};
 
 #[derive(Serialize)]
 struct Row {
@@ -37,7 +37,7 @@ impl Row {
 
     fn cells(&self) -> Vec<String> {
         vec![
-            self.modified_ms.map(time).unwrap_or_default(),
+            self.modified_ms.map(time_in_utc).unwrap_or_default(),
             self.size.map(|size| size.to_string()).unwrap_or_else(|| self.kind.to_owned()),
             self.path.clone(),
         ]
@@ -77,7 +77,7 @@ pub(super) async fn list(
         }
     }
     if !rows.is_empty() || failures.is_empty() {
-        print_rows(format, &["modified", "size", "path"], &rows, Row::cells)?;
+        print_rows(format, &["modified (UTC)", "size", "path"], &rows, Row::cells)?;
     }
     failures.end()
 }

@@ -34,8 +34,9 @@ use onefold_client::Client;
 use onefold_files::{FilePath, FileSystem, FilesError, NativeFiles, Quota, Removal};
 use onefold_transfer::Fidelity;
 
-use crate::output::{Format, parse_bytes};
+use crate::output::Format;
 use crate::reach::while_logged_in;
+use crate::size;
 
 /// `-f`, as people type it who know other programs: what is there is replaced without it too.
 fn force() -> Arg {
@@ -91,11 +92,11 @@ pub enum FsCommand {
     /// Files are the same if they have the same size and time of change, or else the same checksum. Either
     /// folder may be a local one, or both in the cluster.
     Sync(sync::SyncArgs),
-    /// Bring a bucket from another S3 store, with its versions, times, ETags, tags, locks and settings.
+    /// Bring a bucket from another S3 store. Its versions, times, ETags, tags, locks and settings come along.
     ///
     /// Run again, it copies only what is missing. For administrators.
     Import(import::ImportArgs),
-    /// Keep a copy of a bucket or a folder in another S3 store, with headers, metadata and tags.
+    /// Keep a copy of a bucket or a folder in another S3 store. Headers, metadata and tags go along.
     ///
     /// Run again, it copies only what differs. It removes nothing without --delete.
     Export(export::ExportArgs),
@@ -105,7 +106,7 @@ pub enum FsCommand {
         #[arg(required = true)]
         paths: Vec<String>,
     },
-    /// Copy files or folders within the cluster; their bytes are shared, not copied. Like put and get where
+    /// Copy files or folders. Within the cluster their bytes are shared, not copied. Like put and get where
     /// one side is here.
     #[command(arg(force()))]
     Cp {
@@ -117,7 +118,7 @@ pub enum FsCommand {
         #[arg(short, short_alias = 'R', long)]
         recursive: bool,
     },
-    /// Move files, or folders with everything in them, each in one atomic step unless it has to be written anew.
+    /// Move files or folders. Each moves in one atomic step unless it has to be written anew.
     #[command(arg(force()))]
     Mv {
         /// /BUCKET/KEY or patterns; then /BUCKET/KEY, or a folder to put them into.
@@ -143,7 +144,7 @@ pub enum FsCommand {
         #[arg(short = 'n', long, default_value_t = 10, value_parser = from_end)]
         lines: u64,
         /// Print the last bytes instead, this many of them.
-        #[arg(short = 'c', long, conflicts_with = "lines", value_parser = parse_bytes)]
+        #[arg(short = 'c', long, conflicts_with = "lines", value_parser = size::parse)]
         bytes: Option<u64>,
         /// Print the last records instead, this many of them: what was appended together. Of a file that
         /// was never appended to, lines.
@@ -169,7 +170,7 @@ pub enum FsCommand {
         #[arg(default_value = "-")]
         source: PathBuf,
         /// Where its first byte goes. What lies between the file's end and it becomes zeros.
-        #[arg(long)]
+        #[arg(long, value_name = "BYTES", value_parser = size::parse)]
         offset: u64,
     },
     /// Cut a file off, or make it longer with zeros.
@@ -177,7 +178,7 @@ pub enum FsCommand {
         /// /BUCKET/KEY
         path: String,
         /// Its size from now on: bytes, or with K, M, G or T.
-        #[arg(short, long, value_parser = parse_bytes)]
+        #[arg(short, long, value_parser = size::parse)]
         size: u64,
     },
     /// Copy a folder or a whole bucket as it is now, at once and without copying its bytes.
@@ -204,12 +205,12 @@ pub enum FsCommand {
         /// /BUCKET or /BUCKET/FOLDER
         path: String,
         /// Most bytes: a number, or with K, M, G or T.
-        #[arg(long, value_parser = parse_bytes)]
+        #[arg(long, value_parser = size::parse)]
         bytes: Option<u64>,
         /// Most files. A bucket counts all their versions.
         #[arg(long)]
         files: Option<u64>,
-        /// No bounds any more.
+        /// No limits any more.
         #[arg(long, conflicts_with_all = ["bytes", "files"])]
         none: bool,
     },
@@ -251,7 +252,7 @@ pub enum FsCommand {
     },
     /// Show how much the cluster holds and has room for.
     Df,
-    /// Have all nodes read and verify the file data that they hold; what is damaged is replaced.
+    /// Have all nodes read and verify the file data that they hold. What is damaged is replaced.
     ///
     /// Nodes do so by themselves too: more slowly, and at least once in two weeks.
     Scrub {
@@ -270,7 +271,7 @@ pub enum FsCommand {
     },
     /// Check that files can be read, and say what is wrong with the others. Fails if there are any.
     Check(check::CheckArgs),
-    /// List the files that cannot be read now: the same check, with only their paths. Fails if there are any.
+    /// List the files that cannot be read now. It is the same check, with only their paths. Fails if there are any.
     Unavailable(check::CheckArgs),
     /// Show which Raft group has the metadata of which buckets, or move a bucket.
     Groups(groups::GroupsArgs),

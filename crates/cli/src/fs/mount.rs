@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use clap::{Args, value_parser};
 use onefold_client::Client;
 use onefold_files::mount::{MountId, MountInfo, Mounts};
@@ -18,7 +18,9 @@ use onefold_mount::{CacheOptions, Options, User, daemon};
 use serde_json::{Value, json};
 
 use super::{fstab, mount_nodes};
-use crate::output::{Format, parse_bytes, plain, print_json, print_outcome, print_rows, time};
+use crate::duration::seconds_within;
+use crate::output::{Format, plain, print_json, print_outcome, print_rows, time_in_utc};
+use crate::size;
 
 /// Tells the process that `--background` has started.
 const IS_DETACHED: &str = "_ONEFOLD_DETACHED";
@@ -48,7 +50,7 @@ pub struct MountArgs {
     #[arg(long)]
     read_only: bool,
     /// Accept names and files that are up to so many seconds old, which the nearest replica answers by itself.
-    #[arg(long, value_name = "SECONDS", requires = "read_only", value_parser = value_parser!(u64).range(1..=onefold_files::STALENESS_MAX.as_secs()))]
+    #[arg(long, value_name = "SECONDS", requires = "read_only", value_parser = seconds_within(1..=onefold_files::STALENESS_MAX.as_secs()))]
     max_staleness_seconds: Option<u64>,
     /// Be the only writer of the bucket; others can still read. This is faster for many small files.
     #[arg(long, conflicts_with_all = ["read_only", "sync"])]
@@ -81,22 +83,22 @@ pub struct MountArgs {
     #[arg(long, default_value_t = NOBODY, value_name = "NUMBER", requires = "root_squash", value_parser = value_parser!(u32).range(..=ID_MAX))]
     anongid: u32,
     /// How long a call waits for the cluster before it fails with EIO.
-    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=3000))]
+    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = seconds_within(1..=3000_u64))]
     timeout_seconds: u64,
     /// Wait that long for a cluster that does not answer yet, as at boot.
     #[arg(long)]
     wait: bool,
     /// How long the mount's locks stay after it has died or lost the cluster.
-    #[arg(long, default_value_t = 20, value_name = "SECONDS", value_parser = value_parser!(u32).range(2..=3600))]
+    #[arg(long, default_value_t = 20, value_name = "SECONDS", value_parser = seconds_within(2..=3600_u32))]
     lease_seconds: u32,
     /// Memory for gathered writes and for reading ahead: bytes, or with K, M or G.
-    #[arg(long, default_value = "256M", value_name = "BYTES", value_parser = parse_bytes)]
+    #[arg(long, default_value = "256M", value_name = "BYTES", value_parser = size::parse)]
     buffer_bytes: u64,
     /// Keep what is read in this directory of a local disk, also for the next mount.
     #[arg(long, value_name = "DIR")]
     cache_dir: Option<PathBuf>,
     /// The most that the cache takes of its disk: bytes, or with K, M, G or T.
-    #[arg(long, default_value = "10G", value_name = "BYTES", requires = "cache_dir", value_parser = parse_bytes)]
+    #[arg(long, default_value = "10G", value_name = "BYTES", requires = "cache_dir", value_parser = size::parse)]
     cache_bytes: u64,
     /// Keep encrypted files in the cache too, as plaintext.
     #[arg(long, requires = "cache_dir")]
@@ -160,11 +162,11 @@ pub(super) async fn run(
     client: &Client,
     format: Format,
 ) -> anyhow::Result<()> {
-    ensure!(
+    ensure_usage!(
         arguments.buffer_bytes >= BUFFER_BYTES_MIN,
         "--buffer-bytes is too small; give at least 16M"
     );
-    ensure!(
+    ensure_usage!(
         arguments.cache_bytes >= CACHE_BYTES_MIN,
         "--cache-bytes is too small; give at least 16M"
     );
@@ -313,12 +315,12 @@ pub(super) async fn list(
         };
         return print_json(&Vec::from_iter(mounts.iter().map(describe)));
     }
-    print_rows(format, &["mount", "source", "at", "user", "mode", "since"], &mounts, |it| {
+    print_rows(format, &["mount", "source", "at", "user", "mode", "since (UTC)"], &mounts, |it| {
         let mode = if it.mounted.is_read_only { "ro" } else { "rw" };
         let mode = if exclusive.contains(&it.id) { "exclusive" } else { mode };
         let [source, at, user] =
             [source_of(it), it.mounted.at.clone(), it.mounted.user.clone()].map(plain);
-        vec![it.id.to_string(), source, at, user, mode.to_owned(), time(it.since.0)]
+        vec![it.id.to_string(), source, at, user, mode.to_owned(), time_in_utc(it.since.0)]
     })
 }
 

@@ -12,7 +12,8 @@ use onefold_s3_client::{Client, S3Flags, Settings, environment};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::observer::Terminal;
-use crate::output::{Format, bytes, parse_bytes, plain, print_outcome};
+use crate::output::{Format, bytes, plain, print_outcome};
+use crate::size;
 
 #[derive(Args)]
 pub(super) struct CopyArgs {
@@ -23,7 +24,7 @@ pub(super) struct CopyArgs {
     #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u16).range(1..=512))]
     parallel: u16,
     /// Copy at most so much a second, like 50M; 0 for no limit.
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
+    #[arg(long, value_name = "BYTES", value_parser = size::parse_rate, default_value = "0")]
     bytes_per_second: u64,
     /// Show what would be copied, updated and removed, and change nothing on either side.
     #[arg(short = 'n', long, conflicts_with = "follow")]

@@ -1,6 +1,5 @@
 //! `onefold fs storage`.
 
-use anyhow::ensure;
 use onefold_client::Client;
 use onefold_files::storage::{Code, Redundancy, Storage, StorageInfo, Tolerance};
 use onefold_files::{FilePath, FilesError};
@@ -19,7 +18,7 @@ pub(super) async fn of_bucket(
 ) -> anyhow::Result<()> {
     let path: FilePath = path.parse()?;
     let bucket = path.bucket();
-    ensure!(path.is_bucket(), "storage is a setting of a whole bucket; give /{bucket}");
+    ensure_usage!(path.is_bucket(), "storage is a setting of a whole bucket; give /{bucket}");
     let info = match setting {
         Some(setting) => client.set_storage(bucket, setting).await??,
         None => client.storage(bucket).await??,

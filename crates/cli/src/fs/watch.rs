@@ -9,7 +9,7 @@ use onefold_files::{ChangeFollower, FilePath};
 use serde::Serialize;
 
 use super::Files;
-use crate::output::{Format, plain, time};
+use crate::output::{Format, plain, time_in_utc};
 use crate::terminal::escaped;
 
 /// What to watch.
@@ -72,7 +72,8 @@ impl<'a> Line<'a> {
             return Ok(writeln!(out, "{}", escaped(&serde_json::to_string(self)?))?);
         }
         let Some(change) = change else { return Ok(writeln!(out, "{cursor}  {kind}")?) };
-        let when = time(change.time);
+        // With Z for the zone, since scripts count the words of a line.
+        let when = format!("{}Z", time_in_utc(change.time));
         let size = change.size.map_or_else(|| "-".to_owned(), |size| size.to_string());
         let path = plain(format!("/{bucket}/{}", change.key));
         Ok(writeln!(out, "{cursor}  {kind:<8}  {:<6}  {when}  {size:>8}  {path}", change.cause)?)

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use onefold_kv::Kv;
 use onefold_kv::concurrency::{Contender, next_leader};
 
@@ -10,7 +10,7 @@ use super::holder::{self, stop_signal};
 use super::text::Text;
 
 async fn enter(kv: &dyn Kv, name: &str, value: &str, ttl: i64) -> anyhow::Result<Contender> {
-    ensure!(!name.is_empty(), "the name is empty; give one");
+    ensure_usage!(!name.is_empty(), "the name is empty; give one");
     Ok(Contender::enter(kv, name, value, ttl).await?)
 }
 

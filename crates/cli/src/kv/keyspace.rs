@@ -1,6 +1,5 @@
 //! `onefold kv keyspace`: independent key-value stores in one cluster.
 
-use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -52,17 +51,17 @@ pub enum KeyspaceCommand {
         /// Its name.
         name: String,
     },
-    /// Delete a keyspace with all that is in it. There is no way back.
-    Delete {
+    /// Remove a keyspace with all that is in it. There is no way back, so a script has to give --yes.
+    Remove {
         /// Its name.
         name: String,
-        /// Don't ask.
+        /// The same as --yes.
         #[arg(long)]
         force: bool,
         /// Return as soon as the cluster has noted it.
         #[arg(long)]
         no_wait: bool,
-        /// Delete it even if it has lost its majority and `onefold node revive` could bring it back.
+        /// Remove it even if it has lost its majority and `onefold node revive` could bring it back.
         #[arg(long)]
         discard_survivors: bool,
     },
@@ -95,8 +94,7 @@ pub async fn run(command: KeyspaceCommand, client: &Client, format: Format) -> a
             let found = found.with_context(|| format!("there is no keyspace {name:?}"))?;
             show(&found, format)
         }
-        KeyspaceCommand::Delete { name, force, no_wait, discard_survivors } => {
-            ensure!(force || confirmed(&name)?, "nothing was deleted");
+        KeyspaceCommand::Remove { name, no_wait, discard_survivors, .. } => {
             if discard_survivors {
                 // The call would also take the name of a group of the namespace.
                 ensure!(find(client, &name).await?.is_some(), "there is no keyspace {name:?}");
@@ -152,7 +150,7 @@ async fn create(
     ensure!(
         info.endpoints.is_empty() || is_open,
         "the keyspace {name} exists, but no node can open its port; they go on trying: free the port, \
-         or delete the keyspace and choose another one"
+         or remove the keyspace and choose another one"
     );
     Ok(())
 }
@@ -178,7 +176,7 @@ async fn set(
 ) -> anyhow::Result<()> {
     let (name, quota_bytes) = (change.name.clone(), change.quota_bytes.flatten());
     let has_limits = change.quota_bytes.is_some() || change.history.is_some();
-    ensure!(
+    ensure_usage!(
         has_limits || replicas.is_some(),
         "nothing is to be changed; say --quota, --history or --replicas"
     );
@@ -238,8 +236,7 @@ async fn wait(
 }
 
 /// What a table of keyspaces shows.
-const HEAD: [&str; 9] =
-    ["name", "state", "group", "leader", "nodes", "port", "keys", "size", "clients"];
+const HEAD: [&str; 8] = ["name", "state", "leader", "nodes", "port", "keys", "size", "clients"];
 
 /// What a keyspace takes, of what it may take.
 fn size(usage: KeyspaceUsage) -> String {
@@ -254,7 +251,6 @@ fn row(info: &KeyspaceInfo) -> Vec<String> {
     vec![
         info.name.clone(),
         info.state.name().to_owned(),
-        info.group.get().to_string(),
         info.leader.map(|node| node.to_string()).unwrap_or_default(),
         nodes.join(" "),
         info.port.map(|port| port.to_string()).unwrap_or_default(),
@@ -275,17 +271,4 @@ fn show(info: &KeyspaceInfo, format: Format) -> anyhow::Result<()> {
         }
     }
     Ok(())
-}
-
-/// Has a person type the name of what is to be deleted.
-fn confirmed(name: &str) -> anyhow::Result<bool> {
-    ensure!(
-        std::io::stdin().is_terminal(),
-        "deleting {name} deletes all that is in it; say --force if that is meant"
-    );
-    print!("This deletes all that is in the keyspace {name}. Type its name to go on: ");
-    std::io::stdout().flush()?;
-    let mut typed = String::new();
-    std::io::stdin().read_line(&mut typed).context("cannot read standard input")?;
-    Ok(typed.trim() == name)
 }

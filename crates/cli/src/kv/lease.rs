@@ -13,13 +13,14 @@ use crate::output::{Format, print_json, print_rows};
 /// What can be done with leases.
 #[derive(Subcommand)]
 pub enum LeaseCommand {
-    /// Create a lease and print its id.
-    Grant {
-        /// Seconds that it lives without being kept alive.
+    /// Create a lease and print its id. etcdctl's `grant` works too.
+    Create {
+        /// How long it lives without being kept alive: seconds, or a duration such as 10m.
+        #[arg(value_parser = crate::duration::seconds::<i64>)]
         ttl: i64,
     },
-    /// End a lease and delete its keys.
-    Revoke {
+    /// End a lease and delete its keys. etcdctl's `revoke` works too.
+    Remove {
         /// The lease.
         #[arg(value_parser = parse_lease)]
         id: LeaseId,
@@ -33,8 +34,8 @@ pub enum LeaseCommand {
         #[arg(long)]
         once: bool,
     },
-    /// Show the time that a lease has left, and its keys.
-    Timetolive {
+    /// Show the time that a lease has left, and its keys. etcdctl's `timetolive` works too.
+    Show {
         /// The lease.
         #[arg(value_parser = parse_lease)]
         id: LeaseId,
@@ -46,7 +47,7 @@ pub enum LeaseCommand {
 /// Runs the verb.
 pub async fn run(command: LeaseCommand, kv: &Arc<dyn Kv>, format: Format) -> anyhow::Result<()> {
     match command {
-        LeaseCommand::Grant { ttl } => {
+        LeaseCommand::Create { ttl } => {
             let granted =
                 kv.lease_grant(LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds: ttl }).await?.id;
             match format {
@@ -54,14 +55,14 @@ pub async fn run(command: LeaseCommand, kv: &Arc<dyn Kv>, format: Format) -> any
                 Format::Table => println!("{granted}"),
             }
         }
-        LeaseCommand::Revoke { id } => {
+        LeaseCommand::Remove { id } => {
             kv.lease_revoke(id).await?;
         }
         LeaseCommand::KeepAlive { id, once: true } => {
             refresh(&**kv, id).await?;
         }
         LeaseCommand::KeepAlive { id, once: false } => bail!(keep_alive(&**kv, id).await),
-        LeaseCommand::Timetolive { id } => time_to_live(&**kv, id, format).await?,
+        LeaseCommand::Show { id } => time_to_live(&**kv, id, format).await?,
         LeaseCommand::List => {
             let leases = kv.leases().await?.leases;
             let leases: Vec<String> = leases.iter().map(LeaseId::to_string).collect();

@@ -7,7 +7,7 @@ use clap::Args;
 use onefold_admin::{History, KeyspaceLimits, LimitsChange};
 
 use crate::duration;
-use crate::output::parse_bytes;
+use crate::size;
 
 /// What bounds a keyspace.
 #[derive(Args)]
@@ -56,8 +56,8 @@ fn quota(text: &str) -> anyhow::Result<Chosen<u64>> {
     if text == "none" {
         return Ok(Chosen(Some(0)));
     }
-    let bytes = parse_bytes(text).map_err(anyhow::Error::msg)?;
-    ensure!(bytes > 0, "a quota of 0 bytes takes nothing; say `none` for no bound");
+    let bytes = size::parse(text)?;
+    ensure!(bytes > 0, "a quota of 0 bytes takes nothing; say `none` for no limit");
     Ok(Chosen(Some(bytes)))
 }
 

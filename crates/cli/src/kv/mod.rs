@@ -21,7 +21,7 @@ use std::io::Read;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use onefold_kv::{
@@ -43,6 +43,41 @@ pub struct KvArgs {
     keyspace: Option<String>,
     #[command(subcommand)]
     command: KvCommand,
+}
+
+impl KvArgs {
+    /// The keyspace that the command removes, unless it is forced to.
+    pub fn keyspace_to_remove(&self) -> Option<&str> {
+        match &self.command {
+            KvCommand::Keyspaces(keyspace::KeyspaceCommand::Remove {
+                name, force: false, ..
+            }) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// What the command destroys, if a person should be asked. Deleting one key is everyday work.
+    pub fn consequence(&self) -> Option<String> {
+        if let Some(name) = self.keyspace_to_remove() {
+            return Some(format!("removes the keyspace {name} with all that is in it"));
+        }
+        Some(match &self.command {
+            KvCommand::Del { span, .. } if !span.is_one() => format!("deletes {}", span.in_words()),
+            KvCommand::Compact { revision, .. } => {
+                format!("discards the history before revision {revision}")
+            }
+            KvCommand::Lease(lease::LeaseCommand::Remove { id }) => {
+                format!("ends the lease {id}, and deletes its keys")
+            }
+            KvCommand::User(users::UserCommand::Remove { name }) => {
+                format!("removes the etcd user {name}")
+            }
+            KvCommand::Role(users::RoleCommand::Remove { name }) => {
+                format!("removes the etcd role {name}")
+            }
+            _ => return None,
+        })
+    }
 }
 
 /// What can be done with keys.
@@ -97,7 +132,7 @@ pub enum KvCommand {
         #[arg(last = true, conflicts_with = "exec")]
         command: Vec<String>,
     },
-    /// Run a transaction read from standard input or a file: lines of conditions, an empty line, operations
+    /// Run a transaction read from standard input or a file. It has lines of conditions, an empty line, operations
     /// if they hold, an empty line, operations if not.
     ///
     /// A condition is value("k") = "v", or mod, create, ver, lease compared by =, !=, < or > with a
@@ -118,16 +153,16 @@ pub enum KvCommand {
         #[arg(long)]
         physical: bool,
     },
-    /// Grant, keep and revoke leases.
+    /// Create, keep and remove leases.
     #[command(subcommand)]
     Lease(lease::LeaseCommand),
-    /// Create, list and delete keyspaces: independent stores in one cluster.
+    /// Create, list and remove keyspaces: independent stores in one cluster.
     #[command(subcommand, name = "keyspace")]
     Keyspaces(keyspace::KeyspaceCommand),
-    /// Add, change and list the users who log in to the etcd API.
+    /// Create, change and list the users who log in to the etcd API.
     #[command(subcommand)]
     User(users::UserCommand),
-    /// Add, change and list what roles may do with which keys.
+    /// Create, change and list what roles may do with which keys.
     #[command(subcommand)]
     Role(users::RoleCommand),
     /// Enable, disable or show authentication at the etcd API.
@@ -138,7 +173,7 @@ pub enum KvCommand {
         /// The lock's name.
         name: String,
         /// Seconds after which the lock of a dead holder is free.
-        #[arg(long, default_value_t = 10)]
+        #[arg(long, default_value_t = 10, value_parser = crate::duration::seconds::<i64>)]
         ttl: i64,
         /// Run this while the lock is held, and exit with its code.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -154,7 +189,7 @@ pub enum KvCommand {
         #[arg(long, short, conflicts_with = "value")]
         listen: bool,
         /// Seconds after which a dead leader is replaced.
-        #[arg(long, default_value_t = 10)]
+        #[arg(long, default_value_t = 10, value_parser = crate::duration::seconds::<i64>)]
         ttl: i64,
     },
     /// Show each node's replica of the store.
@@ -176,8 +211,8 @@ pub enum KvCommand {
     /// Save, check and restore files of the whole keyspace.
     #[command(subcommand)]
     Snapshot(etcd::snapshot::SnapshotCommand),
-    /// Fill the empty keyspace from a file of `etcdctl snapshot save`, or a stopped member's data directory,
-    /// with all revisions, versions, leases, users and roles. An import that was interrupted goes on.
+    /// Fill the empty keyspace from a file of `etcdctl snapshot save`, or a stopped member's data directory.
+    /// All revisions, versions, leases, users and roles come along. An import that was interrupted goes on.
     ImportEtcd {
         /// The file, or the folder that etcd was started with.
         #[arg(required_unless_present = "abort")]
@@ -222,8 +257,19 @@ impl Span {
             let key = if key.is_empty() { Bytes::from_static(b"\0") } else { key };
             return Ok((key, Bytes::from_static(b"\0")));
         }
-        ensure!(!key.is_empty(), "which key? Give a key, or --prefix for all of them");
+        ensure_usage!(!key.is_empty(), "which key? Give a key, or --prefix for all of them");
         Ok((key, text::bytes(self.range_end.clone().unwrap_or_default())))
+    }
+
+    /// The keys of a span that is not one key.
+    fn in_words(&self) -> String {
+        let key = &self.key;
+        match &self.range_end {
+            Some(end) => format!("all keys from {key:?} up to {end:?}"),
+            None if key.is_empty() => "all keys".to_owned(),
+            None if self.prefix => format!("all keys that begin with {key:?}"),
+            None => format!("all keys from {key:?} on"),
+        }
     }
 
     fn is_one(&self) -> bool {
@@ -236,7 +282,7 @@ pub async fn run(arguments: KvArgs, global: &Global) -> anyhow::Result<ExitCode>
     let KvArgs { keyspace, command } = arguments;
     let format = global.format();
     // A file is checked where there is no cluster, too.
-    if let KvCommand::Snapshot(etcd::snapshot::SnapshotCommand::Status { file }) = command {
+    if let KvCommand::Snapshot(etcd::snapshot::SnapshotCommand::Show { file }) = command {
         etcd::snapshot::status(file, format).await?;
         return Ok(ExitCode::SUCCESS);
     }

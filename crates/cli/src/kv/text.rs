@@ -91,6 +91,6 @@ impl Record {
 pub fn parse_lease(text: &str) -> Result<LeaseId, String> {
     match u64::from_str_radix(text, 16) {
         Ok(id) if id > 0 => Ok(LeaseId(id.cast_signed())),
-        _ => Err("a lease is a hexadecimal number, as `onefold kv lease grant` prints it".into()),
+        _ => Err("a lease is a hexadecimal number, as `onefold kv lease create` prints it".into()),
     }
 }

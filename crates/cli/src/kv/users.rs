@@ -14,8 +14,8 @@ use crate::output::{Format, print_json, print_rows};
 /// What can be done with users.
 #[derive(Subcommand)]
 pub enum UserCommand {
-    /// Add a user. The password is read from standard input.
-    Add {
+    /// Create a user. The password is read from standard input.
+    Create {
         /// The user; `root` is the one who may do everything.
         name: String,
         /// The user cannot log in with a password.
@@ -29,7 +29,7 @@ pub enum UserCommand {
         name: String,
     },
     /// Remove a user.
-    Delete {
+    Remove {
         /// The user.
         name: String,
     },
@@ -57,13 +57,13 @@ pub enum UserCommand {
 /// What can be done with roles.
 #[derive(Subcommand)]
 pub enum RoleCommand {
-    /// Add a role that may do nothing yet.
-    Add {
+    /// Create a role that may do nothing yet.
+    Create {
         /// The role.
         name: String,
     },
     /// Remove a role, also from the users who have it.
-    Delete {
+    Remove {
         /// The role.
         name: String,
     },
@@ -148,14 +148,14 @@ pub async fn run_user(command: UserCommand, auth: &dyn Auth, format: Format) -> 
         UserCommand::List { name: Some(name) } => {
             return print_names(auth, AuthQuery::User(name), "role", format).await;
         }
-        UserCommand::Add { name, no_password } => {
+        UserCommand::Create { name, no_password } => {
             let password = if no_password { Password::None } else { read_password()? };
             AuthChange::UserAdd { name, password }
         }
         UserCommand::Passwd { name } => {
             AuthChange::UserChangePassword { name, password: read_password()? }
         }
-        UserCommand::Delete { name } => AuthChange::UserDelete { name },
+        UserCommand::Remove { name } => AuthChange::UserDelete { name },
         UserCommand::Grant { name: user, role } => AuthChange::UserGrantRole { user, role },
         UserCommand::Revoke { name: user, role } => AuthChange::UserRevokeRole { user, role },
     };
@@ -202,8 +202,8 @@ pub async fn run_role(command: RoleCommand, auth: &dyn Auth, format: Format) -> 
                 vec![granted.permission.to_owned(), granted.keys.clone()]
             });
         }
-        RoleCommand::Add { name } => AuthChange::RoleAdd { name },
-        RoleCommand::Delete { name } => AuthChange::RoleDelete { name },
+        RoleCommand::Create { name } => AuthChange::RoleAdd { name },
+        RoleCommand::Remove { name } => AuthChange::RoleDelete { name },
         RoleCommand::Grant { name: role, kind, keys } => {
             let kind = match kind {
                 Kind::Read => PermissionKind::Read,

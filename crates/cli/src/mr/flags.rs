@@ -150,7 +150,7 @@ pub struct RunArgs {
     pub(super) skip_lines: Option<u64>,
 
     /// Read records of this size in place of lines.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = crate::size::parse)]
     pub(super) record_bytes: Option<u64>,
 
     /// Sort by these fields of the key, as `sort -k 2,2nr` does. For the job sort, the line is the key,
@@ -257,7 +257,7 @@ pub struct RunArgs {
     pub(super) name: Option<String>,
 
     /// Give up an attempt that makes no progress for so long.
-    #[arg(long, env = "ONEFOLD_TASK_TIMEOUT", value_name = "SECONDS")]
+    #[arg(long, env = "ONEFOLD_TASK_TIMEOUT", value_name = "SECONDS", value_parser = crate::duration::seconds::<u64>)]
     pub(super) task_timeout: Option<u64>,
     #[command(flatten)]
     pub(super) sandbox: DemandArgs,

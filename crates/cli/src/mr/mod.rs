@@ -37,6 +37,7 @@ pub enum MrCommand {
     /// Run a job and wait for it.
     Run(Box<RunArgs>),
     /// Show how a job stands.
+    #[command(name = "show")]
     Status {
         /// As `onefold mr run` printed it.
         job: JobId,

@@ -12,6 +12,7 @@ use anyhow::bail;
 use onefold_client::{CallError, Client, ClientError, Login, Members, RemoteCode};
 use onefold_transport::Refusal;
 
+use crate::usage::WrongUsage;
 use cache::AddressCache;
 pub use diagnosis::explain;
 pub use lockout::while_logged_in;
@@ -54,7 +55,8 @@ pub struct Endpoints<'a> {
 impl Endpoints<'_> {
     /// A client of the cluster.
     pub async fn client(&self) -> anyhow::Result<Client> {
-        let mut client = Client::new(self.addresses.to_vec())?;
+        let client = Client::new(self.addresses.to_vec());
+        let mut client = client.map_err(|error| WrongUsage(format!("--endpoint: {error}")))?;
         if let Some(login) = self.login {
             client = client.with_login(login)?;
         }

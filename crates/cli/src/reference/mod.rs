@@ -1,12 +1,13 @@
-//! Tests that walk clap's description of the command line: the page of all flags is current, and
-//! every command and flag of the last release is still there.
+//! Tests that walk clap's description of the command line: the page of all flags is current, all commands
+//! read alike, and every command and flag of the last release is still there.
 
+mod grammar;
 mod page;
 mod released;
 
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgAction, Command, CommandFactory};
+use clap::{Arg, ArgAction, Command};
 
 /// One command, with the verbs that lead to it.
 struct Verb {
@@ -21,7 +22,7 @@ struct Verb {
 impl Verb {
     /// Every command, each before those below it.
     fn all() -> Vec<Self> {
-        let mut command = crate::settings::with_environment(crate::Cli::command());
+        let mut command = crate::help::full(crate::command_line());
         command.build();
         let mut all = Vec::new();
         Self { path: "onefold".to_owned(), command, inherited: Vec::new(), is_hidden: false }

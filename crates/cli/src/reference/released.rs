@@ -54,7 +54,11 @@ fn broken(verbs: &[Verb], list: &str) -> Vec<String> {
     for line in list.lines() {
         let (path, promised) = line.split_once(':').unwrap();
         let promised: Vec<&str> = promised.split_whitespace().collect();
-        let Some(Verb { command, .. }) = verbs.iter().find(|verb| verb.path == path) else {
+        // By its name, or by an alias.
+        let mut words = path.split(' ').skip(1);
+        let found =
+            words.try_fold(&verbs[0].command, |command, word| command.find_subcommand(word));
+        let Some(command) = found else {
             broken.push(format!("`{path}` is gone"));
             continue;
         };

@@ -30,7 +30,7 @@ impl Cluster {
         ca_file: Option<&Path>,
     ) -> anyhow::Result<Self> {
         let addresses = endpoints.map_or_else(|| Login::addresses_in(login), <[String]>::to_vec);
-        ensure!(!addresses.is_empty(), "say with --endpoint where the cluster is");
+        ensure_usage!(!addresses.is_empty(), "say with --endpoint where the cluster is");
         let former = Some(login.with_extension("ca.pem")).filter(|path| path.exists());
         let trusted = ca_file.map(Path::to_owned).or(former).context(
             "name the cluster's certificate authority with --ca-file; an administrator has it in tls/ca.pem",

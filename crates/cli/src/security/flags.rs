@@ -113,7 +113,7 @@ impl SecurityArgs {
         data_dir: &Path,
         settings: &Option<PathBuf>,
     ) -> anyhow::Result<SecurityConfig> {
-        ensure!(
+        ensure_usage!(
             self.client_cert_auth != Some(true) || self.trusted_ca_file.is_some(),
             "--client-cert-auth needs --trusted-ca-file, with the authorities of the clients"
         );

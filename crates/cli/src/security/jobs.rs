@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use onefold_sandbox::{Config, Demands, Limits, Mode};
 
 use crate::duration;
-use crate::output::parse_bytes;
+use crate::size;
 
 /// The flags of a node.
 #[derive(Args)]
@@ -20,7 +20,7 @@ pub struct SandboxArgs {
     #[arg(long, env = "ONEFOLD_JOB_PATH", value_name = "PATH,…", value_delimiter = ',', value_parser = existing)]
     job_path: Vec<PathBuf>,
     /// Most memory of a command, and of all modules of jobs together [default: half of the machine's].
-    #[arg(long, env = "ONEFOLD_JOB_MEMORY", value_name = "SIZE", value_parser = parse_bytes)]
+    #[arg(long, env = "ONEFOLD_JOB_MEMORY", value_name = "SIZE", value_parser = size::parse)]
     job_memory: Option<u64>,
     /// Most processes and threads of a command.
     #[arg(long, env = "ONEFOLD_JOB_PROCESSES", value_name = "N", default_value_t = 1024)]
@@ -82,7 +82,7 @@ pub struct DemandArgs {
     #[arg(long, conflicts_with = "local")]
     strict: bool,
     /// Most memory of each command or module [default: what the node allows; 1 GiB for a module].
-    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    #[arg(long, value_name = "SIZE", value_parser = size::parse)]
     memory: Option<u64>,
     /// Most processes and threads of each.
     #[arg(long, value_name = "N", conflicts_with = "local")]

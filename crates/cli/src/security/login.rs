@@ -11,16 +11,17 @@ use onefold_tls::{Login, NewKey, TlsError, Token, write_public};
 use onefold_types::address;
 
 use super::device_login::Cluster;
+use super::plaintext_ports;
 use crate::output::{Format, print_outcome};
 
 /// As `--login`: connect in plain text.
-const NONE: &str = "none";
+pub const NONE: &str = "none";
 const TOKEN_BYTES_MAX: u64 = 8 << 10;
 
 /// The flags.
 #[derive(clap::Args)]
 pub struct LoginArgs {
-    /// What `onefold user add` printed. Better left out, and given on standard input or in the variable:
+    /// What `onefold user create` printed. Better left out, and given on standard input or in the variable:
     /// other users of this machine see a command line.
     #[arg(long, env = "ONEFOLD_TOKEN", hide_env_values = true)]
     token: Option<String>,
@@ -87,20 +88,21 @@ fn read_token() -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-pub(super) fn usual_path() -> Option<PathBuf> {
+/// Where the login is unless --login or a context says otherwise.
+pub fn usual_path() -> Option<PathBuf> {
     let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
     let folder = absolute("XDG_CONFIG_HOME").or_else(|| Some(absolute("HOME")?.join(".config")))?;
     Some(folder.join("onefold/login.pem"))
 }
 
-/// The login for a command: the named one, else the usual one. That is left out only for `endpoints` on
-/// this machine at ports that it does not name, which are those of some `onefold dev`.
+/// The login for a command: the named one, else the usual one. That is left out only for addresses on this
+/// machine: if it does not name their ports, or if this user runs a node without TLS at one of them.
 pub fn find(named: Option<&Path>, endpoints: Option<&[String]>) -> anyhow::Result<Option<Login>> {
     if let Some(path) = named {
         return (path != Path::new(NONE)).then(|| Login::read(path).map_err(explain)).transpose();
     }
     let Some(path) = usual_path().filter(|path| path.exists()) else { return Ok(None) };
-    let login = Login::read(path);
+    let login = Login::read(&path);
     let is_other = |endpoint: &String| {
         let mut known = login.iter().flat_map(|login| &login.addresses);
         address::split(endpoint).is_some_and(|(host, port)| {
@@ -110,7 +112,22 @@ pub fn find(named: Option<&Path>, endpoints: Option<&[String]>) -> anyhow::Resul
     if endpoints.is_some_and(|all| all.iter().all(is_other)) {
         return Ok(None);
     }
+    let of_login = login.as_ref().map(|login| &login.addresses[..]).unwrap_or_default();
+    if is_plaintext(&path, endpoints.unwrap_or(of_login)) {
+        return Ok(None);
+    }
     login.map(Some).map_err(explain)
+}
+
+/// Whether all addresses are on this machine, and one is that of a node that this user runs without TLS.
+fn is_plaintext(usual_login: &Path, addresses: &[String]) -> bool {
+    let mut is_claimed = false;
+    for address in addresses {
+        let local = address::split(address).filter(|(host, _)| is_loopback(host));
+        let Some((_, port)) = local else { return false };
+        is_claimed |= plaintext_ports::is_claimed(usual_login, port);
+    }
+    is_claimed
 }
 
 /// Says how to get a login in place of one that is missing or has expired.

@@ -6,6 +6,7 @@ pub mod import;
 pub mod jobs;
 pub mod keys;
 pub mod login;
+pub mod plaintext_ports;
 pub mod providers;
 mod revoke;
 pub mod users;
@@ -52,7 +53,10 @@ impl TokenArgs {
     pub fn print(&self, format: Format, token: &str, usage: &str) -> anyhow::Result<()> {
         let seconds = self.valid_for.as_secs();
         if format == Format::Table {
-            eprintln!("good once, for {seconds} s; with it in ONEFOLD_TOKEN, run `{usage}`");
+            let lifetime = onefold_admin::words::duration(seconds);
+            eprintln!(
+                "this token works once, for {lifetime}; with it in ONEFOLD_TOKEN, run `{usage}`"
+            );
         }
         print_outcome(format, &serde_json::json!({ "token": token, "valid_for_s": seconds }), token)
     }

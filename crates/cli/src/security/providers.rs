@@ -19,8 +19,8 @@ const FILE_BYTES_MAX: u64 = 512 << 10;
 /// What can be done with identity providers.
 #[derive(Subcommand)]
 pub enum ProviderCommand {
-    /// Add an OpenID Connect provider, such as Keycloak or a Kubernetes cluster.
-    Add(Box<AddArgs>),
+    /// Trust an OpenID Connect provider, such as Keycloak or a Kubernetes cluster.
+    Create(Box<AddArgs>),
     /// List the providers and their bindings, without secrets.
     List,
     /// Remove a provider. Its users and bound subjects lose all access; the users keep their names and grants.
@@ -107,7 +107,7 @@ fn role_of_group(text: &str) -> Result<(String, Role), &'static str> {
 /// Runs the command.
 pub async fn run(command: ProviderCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
-        ProviderCommand::Add(arguments) => add(*arguments, client, format).await,
+        ProviderCommand::Create(arguments) => add(*arguments, client, format).await,
         ProviderCommand::List => list(client, format).await,
         ProviderCommand::Remove { name } => {
             ensure!(

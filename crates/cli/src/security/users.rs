@@ -20,8 +20,8 @@ use crate::output::{Format, print_outcome, print_rows};
 /// What can be done with users.
 #[derive(Subcommand)]
 pub enum UserCommand {
-    /// Add a user, and print a token for `onefold login`. Run it again for each further login.
-    Add {
+    /// Create a user, and print a token for `onefold login`. Run it again for each further login.
+    Create {
         /// The name; at the etcd API it is that of etcd's user.
         name: String,
         /// An admin may do everything; an operator look after nodes; a reader read all; a client read and
@@ -70,11 +70,19 @@ pub enum UserCommand {
 /// What can be done with groups.
 #[derive(Subcommand)]
 pub enum GroupCommand {
-    /// Add a group, or users to it.
-    Add {
+    /// Create a group.
+    Create {
         /// The group.
         name: String,
         /// Who shall be in it.
+        users: Vec<String>,
+    },
+    /// Put users into a group. It is created if it does not exist.
+    Join {
+        /// The group.
+        name: String,
+        /// Who shall be in it.
+        #[arg(required = true)]
         users: Vec<String>,
     },
     /// Take users out of a group.
@@ -171,7 +179,7 @@ fn roles() -> impl TypedValueParser<Value = Role> {
 /// Runs `onefold user`.
 pub async fn run(command: UserCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
-        UserCommand::Add { name, role, token } => {
+        UserCommand::Create { name, role, token } => {
             let role = match role {
                 Some(role) => role,
                 None => {
@@ -242,7 +250,7 @@ pub async fn warn_of_expiring_rights(client: &Client, what: &str) {
     let Ok(explanation) = client.can(&subject.name, "discover", "cluster").await else { return };
     for note in explanation.notes {
         eprintln!(
-            "warning: {note}, and so does {what}; for lasting rights, its owner has to be a user from `onefold user add`"
+            "warning: {note}, and so does {what}; for lasting rights, its owner has to be a user from `onefold user create`"
         );
     }
 }
@@ -254,7 +262,7 @@ pub async fn run_group(
     format: Format,
 ) -> anyhow::Result<()> {
     match command {
-        GroupCommand::Add { name, users } => {
+        GroupCommand::Create { name, users } | GroupCommand::Join { name, users } => {
             Ok(client.change_rights(Holder::Group(name), RightsChange::Join(users)).await?)
         }
         GroupCommand::Leave { name, users } => leave(client, name, users).await,

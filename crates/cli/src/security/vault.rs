@@ -42,7 +42,7 @@ impl VaultArgs {
         let given = self.vault_address.as_ref().zip(self.vault_token_file.as_ref());
         let Some((address, token_file)) = given else {
             let is_partial = self.vault_address.is_some() || self.vault_token_file.is_some();
-            anyhow::ensure!(!is_partial, "give both --vault-address and --vault-token-file");
+            ensure_usage!(!is_partial, "give both --vault-address and --vault-token-file");
             return Ok(None);
         };
         let config = VaultConfig {

@@ -19,7 +19,8 @@ use onefold_client::Client;
 
 pub use self::options::ModeName;
 use self::options::{ChangeArgs, LaunchArgs, RelaunchArgs, SettingArgs};
-use crate::output::{Format, bytes, parse_bytes, print_outcome};
+use crate::output::{Format, bytes, print_outcome};
+use crate::size;
 
 /// How often a compilation is reported.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
@@ -46,7 +47,7 @@ pub enum ServiceCommand {
         #[arg(long, env = "ONEFOLD_PROTOCOL", value_enum, default_value = "any")]
         protocol: ProtocolName,
         /// Most bytes of its memory, such as 256M.
-        #[arg(long, env = "ONEFOLD_MEMORY", value_name = "BYTES", value_parser = parse_bytes)]
+        #[arg(long, env = "ONEFOLD_MEMORY", value_name = "BYTES", value_parser = size::parse)]
         memory: Option<u64>,
         #[command(flatten)]
         launch: LaunchArgs,
@@ -56,6 +57,7 @@ pub enum ServiceCommand {
     /// List the services.
     List,
     /// Show one service: who runs it, how far the backup is, where clients connect.
+    #[command(name = "show")]
     Status {
         /// Its name.
         name: String,

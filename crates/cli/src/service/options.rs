@@ -15,7 +15,7 @@ use onefold_admin::{
 use onefold_client::Client;
 
 use super::{env_file, files};
-use crate::output::parse_bytes;
+use crate::size;
 use crate::text_file;
 
 /// Largest file of variables or of a secret. The cluster knows the exact bound.
@@ -83,7 +83,7 @@ pub struct SettingArgs {
     #[arg(long, value_name = "ADDRESS")]
     trust_proxy: Vec<TrustedProxy>,
     /// For how long the program may compute without waiting for anything, from 1 to 240. A new service has 30.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = crate::duration::seconds::<u32>)]
     compute_seconds: Option<u32>,
 }
 
@@ -108,7 +108,7 @@ pub struct ChangeArgs {
     #[arg(long, value_enum)]
     mode: Option<ModeName>,
     /// Change the most bytes of its memory, such as to 2G.
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = size::parse)]
     memory: Option<u64>,
 }
 

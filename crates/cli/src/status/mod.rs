@@ -253,7 +253,7 @@ fn notices(report: &ClusterReport) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(forced) = report.forced {
         lines.push(format!(
-            "forced with --force-new-cluster from node {} of cluster {}, whose writes after {} UTC are not here",
+            "forced with --force-new-cluster from node {} of cluster {}, whose writes after {} are not here",
             forced.survivor,
             forced.former,
             time(forced.newest_entry.get()),
@@ -362,9 +362,7 @@ fn print_services(report: &ClusterReport) {
     );
     for (name, details) in &report.service_details {
         if details.failure().is_some() {
-            println!(
-                "the program of service {name} has failed; see `onefold service status {name}`"
-            );
+            println!("the program of service {name} has failed; see `onefold service show {name}`");
         }
         if let Some(program) = details.program.as_ref().filter(|program| program.waiting_orders > 0)
         {

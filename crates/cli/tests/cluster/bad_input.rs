@@ -29,6 +29,15 @@ fn wrong_usage_ends_with_code_2() {
         &["dev", "--etcd-max-request-bytes", "0"],
         &["--output", "xml", "status"],
         &["kv", "lease", "revoke", "not-hex"],
+        &["dev", "--nodes", "0"],
+        &["status", "--endpoint", "nowhere"],
+        &["backup", "list", "ftp://nowhere"],
+        &["start", "--data-dir", "d", "--listen", "nowhere"],
+        &["start", "--data-dir", "d", "--s3-listen", "nowhere"],
+        &["start", "--data-dir", "d", "--s3-domain", "a:1"],
+        &["start", "--data-dir", "d", "--copy-bytes-per-second", "1K"],
+        &["start", "--data-dir", "d", "--etcd-auto-compaction-retention", "soon"],
+        &["context", "create", "nowhere"],
     ] {
         error_line(&run(arguments), 2);
     }

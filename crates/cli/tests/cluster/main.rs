@@ -9,6 +9,7 @@ mod aws;
 mod backups;
 mod bad_input;
 mod bucket_settings;
+mod command_line;
 mod console;
 mod damaged_copies;
 mod demo;

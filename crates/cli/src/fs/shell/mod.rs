@@ -148,8 +148,7 @@ pub async fn run(words: &[String], global: &Global) -> anyhow::Result<ExitCode> 
 async fn execute(call: Call<'_>, global: &Global) -> anyhow::Result<bool> {
     let home = Home::find(global)?;
     if let Some(socket) = std::env::var_os(onefold_mapreduce::TASK_SOCKET)
-        && !global.is_endpoint_given
-        && global.login.is_none()
+        && !global.overrides_current_context()
     {
         return read::in_task(&call, &home, socket.as_ref());
     }

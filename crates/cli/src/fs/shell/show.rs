@@ -6,7 +6,7 @@ use anyhow::{bail, ensure};
 
 use super::Shell;
 use super::item::Item;
-use crate::output::{plain, time};
+use crate::output::{plain, time_in_utc};
 
 /// Scripts count on columns for these, though files have neither here.
 const REPLICAS: u64 = 3;
@@ -67,7 +67,8 @@ impl Shell<'_> {
         } else {
             format!("-rw-r--r--   {REPLICAS}")
         };
-        let (user, size, time) = (&self.home.user, self.size(item.size), time(item.modified_ms));
+        let (user, size, time) =
+            (&self.home.user, self.size(item.size), time_in_utc(item.modified_ms));
         format!("{mode} {user} {GROUP} {size:>10} {time:.16} {path}")
     }
 
@@ -121,7 +122,7 @@ impl Shell<'_> {
                 Some('b') => item.size.to_string(),
                 Some('F') => if item.is_folder() { "directory" } else { "regular file" }.to_owned(),
                 Some('n') => plain(item.name().to_owned()),
-                Some('y') => time(item.modified_ms),
+                Some('y') => time_in_utc(item.modified_ms),
                 Some('Y') => item.modified_ms.to_string(),
                 Some(other) => bail!("%{other} is not supported; there are %b, %F, %n, %y and %Y"),
             };

@@ -18,7 +18,10 @@ enum Form {
 }
 
 fn form(text: &str) -> anyhow::Result<Form> {
-    ensure!(!text.is_empty(), "a side of the sync is empty; write . for the working directory");
+    ensure_usage!(
+        !text.is_empty(),
+        "a side of the sync is empty; write . for the working directory"
+    );
     if let Some(path) = text.strip_prefix("file:") {
         return Ok(Form::Local(path.strip_prefix("//").unwrap_or(path).into()));
     }

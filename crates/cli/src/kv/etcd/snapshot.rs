@@ -29,7 +29,7 @@ pub enum SnapshotCommand {
         tls: TlsArgs,
     },
     /// Check a file and show what is in it.
-    Status {
+    Show {
         /// The file, saved here or by etcdctl.
         file: PathBuf,
     },
@@ -55,7 +55,7 @@ pub async fn run(
             let source = endpoint::of_cluster(client, &tls, keyspace, user.as_deref()).await?;
             print_status(&save(&source, &file, &*terminal()).await?, format)
         }
-        SnapshotCommand::Status { file } => status(file, format).await,
+        SnapshotCommand::Show { file } => status(file, format).await,
         SnapshotCommand::Restore { file, revisions } => {
             import::run(kv, &file, revisions, format).await
         }
