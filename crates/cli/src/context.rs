@@ -107,7 +107,7 @@ pub async fn log_in(arguments: LoginArgs, global: &Global) -> anyhow::Result<()>
     let mut all = Contexts::read()?;
     let context = all.contexts.entry(name.to_owned()).or_default();
     let target = global.target_in(name, context);
-    let path = match global.login_beside_context() {
+    let path = match global.login_beside_context().filter(|path| *path != Path::new(login::NONE)) {
         Some(path) => std::path::absolute(path)?,
         None => contexts::login_path(name)?,
     };

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use onefold_client::Client;
@@ -92,7 +93,9 @@ pub struct Target {
 
 impl Target {
     fn find_login(&self) -> anyhow::Result<Option<onefold_tls::Login>> {
-        login::find(self.login.as_deref(), self.endpoint.as_deref())
+        let found = login::find(self.login.as_deref(), self.endpoint.as_deref());
+        let Some(name) = &self.context else { return found };
+        found.with_context(|| format!("the context {name} needs `onefold login --context {name}`"))
     }
 }
 

@@ -67,8 +67,9 @@ pub fn brief(command: Command) -> Command {
 fn shorten(mut command: Command, path: &str, global: &str) -> Command {
     let common = COMMON_FLAGS.iter().find(|(name, _)| *name == path).map(|(_, flags)| *flags);
     let is_left_out = |flag: &Arg| {
-        let (Some(common), false) = (common, flag.is_positional()) else { return false };
-        !flag.is_hide_set() && !common.split(' ').any(|long| flag.get_long() == Some(long))
+        let Some(common) = common else { return false };
+        let is_common = common.split(' ').any(|long| flag.get_long() == Some(long));
+        !is_common && !flag.is_positional() && !flag.is_hide_set()
     };
     let more = match command.get_arguments().filter(|flag| is_left_out(flag)).count() {
         0 => "`--help` says more.".to_owned(),

@@ -149,11 +149,11 @@ fn each_keyspace_has_its_own_quota_and_begins_anew_when_it_was_deleted() {
     for refused in [
         &["kv", "keyspace", "set", "default", "--quota", "1GiB"][..],
         &["kv", "keyspace", "set", "none", "--quota", "1GiB"],
-        &["kv", "keyspace", "set", "small"],
         &["kv", "keyspace", "create", "small"],
     ] {
         assert_eq!(cluster.run(refused).status.code(), Some(1), "{refused:?}");
     }
+    assert_eq!(cluster.run(&["kv", "keyspace", "set", "small"]).status.code(), Some(2));
     cluster.must(&["kv", "keyspace", "delete", "small", "--force"]);
     let error = small.refused(&["get", "more"]);
     assert!(error.contains(WRONG), "{error}");
