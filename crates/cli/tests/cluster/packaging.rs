@@ -51,7 +51,7 @@ fn nodes_run_on_the_sample_configuration_and_have_every_metric_that_is_watched()
 fn every_verb_has_a_man_page_with_its_flags_and_variables() {
     let site = Site::new();
     site.must(
-        "ONEFOLD_TOKEN=planted onefold man a/man1; ls a/man1/onefold{,-doctor,-kv-lease-grant}.1",
+        "ONEFOLD_TOKEN=planted onefold man a/man1; ls a/man1/onefold{,-doctor,-kv-lease-create}.1",
     );
     let page = site.must("cat a/man1/onefold-start.1");
     assert!(page.contains(r"\-\-data\-dir") && page.contains("ONEFOLD_DATA_DIR"), "{page}");
