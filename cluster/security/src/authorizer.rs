@@ -348,7 +348,7 @@ pub(crate) async fn ask_etcd_roles(
     ask.await.map_err(|error: KvError| match error {
         _ if error.is_worth_another_try() || error.is_closed() => unavailable(error),
         KvError::Auth(onefold_kv::AuthError::InvalidToken) => Denial::Denied(format!(
-            "as the etcd user {name}: the keyspace has no such user; add it with `onefold kv user add`"
+            "as the etcd user {name}: the keyspace has no such user; add it with `onefold kv user create`"
         )),
         _ => Denial::Denied(format!("as the etcd user {name}: {error}")),
     })

@@ -26,7 +26,7 @@ pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600)
 const LOGINS_MAX: usize = 1000;
 
 const NOT_RENEWABLE: &str =
-    "only a login from a token of `onefold user add` is renewed, and only by itself";
+    "only a login from a token of `onefold user create` is renewed, and only by itself";
 
 methods! {
     /// Answered by every node that enforces changed roles and revoked logins; release 0.2.0 does not know it.

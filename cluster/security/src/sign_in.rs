@@ -152,7 +152,7 @@ fn provider(control: &AccessControl, name: &str) -> Result<Provider, RemoteError
     control.security.directory.with(find).ok_or_else(|| {
         let known = providers_for_people(control);
         let hint = if known.is_empty() {
-            "an administrator adds one with `onefold provider add`".to_owned()
+            "an administrator adds one with `onefold provider create`".to_owned()
         } else {
             format!("people sign in at {}", known.join(", "))
         };

@@ -78,7 +78,7 @@ async fn redeem(control: &AccessControl, claim: Claim) -> Result<String, RemoteE
             certificate
         }
         (Invited::Node, _) => {
-            return Err(denied("the token is for a node; get one from `onefold user add`"));
+            return Err(denied("the token is for a node; get one from `onefold user create`"));
         }
         (Invited::User(_), _) => {
             return Err(denied("the token is for a login; get one from `onefold node invite`"));

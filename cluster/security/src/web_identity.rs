@@ -84,7 +84,7 @@ async fn verify(control: &AccessControl, token: &str) -> Result<(Provider, Claim
 fn unknown_issuer(issuer: &str) -> KeyRefusal {
     let issuer: String = issuer.chars().take(200).collect();
     KeyRefusal::InvalidIdentity(format!(
-        "no provider has the issuer {issuer:?}; an administrator adds one with `onefold provider add`"
+        "no provider has the issuer {issuer:?}; an administrator adds one with `onefold provider create`"
     ))
 }
 

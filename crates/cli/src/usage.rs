@@ -19,6 +19,12 @@ macro_rules! ensure_usage {
 #[derive(Debug)]
 pub struct WrongUsage(pub String);
 
+impl WrongUsage {
+    pub fn new(message: &str) -> Self {
+        Self(message.to_owned())
+    }
+}
+
 impl fmt::Display for WrongUsage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.0)

@@ -254,7 +254,7 @@ fn services(cluster: &ClusterReport, found: &mut Vec<Finding>) {
         if details.is_some_and(|details| details.failure().is_some()) {
             let problem = format!("the program of service {name} has failed");
             let remedy = format!(
-                "see `onefold service status {name}`, then run `onefold service restart {name}`"
+                "see `onefold service show {name}`, then run `onefold service restart {name}`"
             );
             found.push(Finding::new(Failure, Check::Services, problem, &remedy));
             continue;
@@ -267,7 +267,7 @@ fn services(cluster: &ClusterReport, found: &mut Vec<Finding>) {
             ServiceState::Unavailable => (Failure, "does not answer"),
         };
         let problem = format!("service {name} {how}");
-        let remedy = format!("it needs two nodes that run; see `onefold service status {name}`");
+        let remedy = format!("it needs two nodes that run; see `onefold service show {name}`");
         found.push(Finding::new(severity, Check::Services, problem, &remedy));
     }
 }

@@ -49,7 +49,7 @@ fn authorities(cluster: &ClusterReport) -> Vec<Finding> {
 fn login(user: &str, left_s: u64) -> Finding {
     let problem = format!("the newest login of the user {user} {}", ends(left_s));
     let remedy = format!(
-        "if it is in use, get a token from `onefold user add {user}`, and run `onefold login` there"
+        "if it is in use, get a token from `onefold user create {user}`, and run `onefold login` there"
     );
     Finding::new(Warning, Check::Certificates, problem, &remedy)
 }

@@ -184,7 +184,7 @@ fn login(cluster: &ClusterReport) -> Option<Finding> {
     let lifetime_s = lifetimes.map(|it| it.own_lifetime_s).min().unwrap_or(u64::MAX);
     (left_s < notice_s(lifetime_s)).then(|| {
         let problem = format!("this login ends in {}", duration(left_s));
-        let remedy = "get a token from `onefold user add`, and run `onefold login`";
+        let remedy = "get a token from `onefold user create`, and run `onefold login`";
         Finding::new(Warning, Check::Certificates, problem, remedy)
     })
 }

@@ -23,7 +23,7 @@ fn judge_delay(status: &DeliveryStatus) -> Option<Finding> {
             format!("the bucket {bucket} names the webhook {webhook}, which it cannot use here");
         return finding(
             problem,
-            "add it with `onefold s3 webhook add`, or remove the bucket's rule",
+            "add it with `onefold s3 webhook create`, or remove the bucket's rule",
         );
     }
     let behind =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
 use onefold_mapreduce::{
     Dialect, Header, InputFormat, JobDefinition, JobProgram, JobSettings, Load, OutputFormat,
@@ -15,6 +15,7 @@ use super::flags::{FormatName, RunArgs, WordsName};
 use super::properties::Properties;
 use super::words::shell_line;
 use super::{classes, module, python, side_files, warn};
+use crate::usage::WrongUsage;
 
 /// Defaults come first, then properties, then the variables that a release takes for settings, then flags.
 pub(super) fn spec(
@@ -28,7 +29,7 @@ pub(super) fn spec(
     let mut spec = match arguments.mapper.take() {
         Some(mapper) => streaming(mapper, &mut arguments, &properties, side_files, is_hadoop)?,
         None => {
-            ensure!(
+            ensure_usage!(
                 !words.is_empty(),
                 "which job? Give wordcount, grep, sort, convert, index, JOB.py, MODULE.wasm or --mapper COMMAND"
             );
@@ -41,15 +42,17 @@ pub(super) fn spec(
     };
     spec.output = match output {
         Some(output) => output.to_owned(),
-        None => words.pop().context("where shall the output go? Give --output PATH")?,
+        None => {
+            words.pop().context(WrongUsage::new("where shall the output go? Give --output PATH"))?
+        }
     };
     spec.input = [arguments.input.clone(), words].concat();
-    ensure!(
+    ensure_usage!(
         spec.input.is_empty() || arguments.named_input.is_empty(),
         "either all inputs have names or none; give each as --named-input NAME=PATH"
     );
     spec.input.extend(arguments.named_input.iter().map(|(_, path)| path.clone()));
-    ensure!(!spec.input.is_empty(), "what shall be read? Give --input PATH");
+    ensure_usage!(!spec.input.is_empty(), "what shall be read? Give --input PATH");
     if is_hadoop {
         spec.reducers = Some(1);
         spec.settings.input_format = Some(InputFormat::Text);
@@ -128,13 +131,13 @@ fn check_fields(spec: &JobDefinition, arguments: &RunArgs) -> anyhow::Result<()>
     if arguments.key.is_empty() || !spec.has_commands() {
         return Ok(());
     }
-    ensure!(spec.reducers != Some(0), "a job without reducers sorts nothing; leave -k out");
+    ensure_usage!(spec.reducers != Some(0), "a job without reducers sorts nothing; leave -k out");
     let key_separator = spec.settings.key_separator.as_deref().unwrap_or("\t");
     let map_separator = spec.settings.map_output_separator.as_deref().unwrap_or("\t");
     let first_field = |it: &String| it.split(|it: char| !it.is_ascii_digit()).next()?.parse().ok();
     let field: usize = arguments.key.iter().filter_map(first_field).max().unwrap_or(1);
     let fields = spec.settings.map_key_fields.unwrap_or(1);
-    ensure!(
+    ensure_usage!(
         field <= fields || key_separator != map_separator,
         "-k names field {field}, and the mapper's key has {fields}; give -D \
          stream.num.map.output.key.fields={field}"
@@ -149,12 +152,13 @@ fn builtin(job: &str, pattern: Option<String>) -> anyhow::Result<JobDefinition> 
         "convert" => JobProgram::Convert,
         "index" => JobProgram::Index,
         "grep" => JobProgram::Grep {
-            pattern: pattern.context("grep needs a pattern; give --pattern REGEX")?,
+            pattern: pattern
+                .context(WrongUsage::new("grep needs a pattern; give --pattern REGEX"))?,
         },
-        other => bail!(
+        other => bail!(WrongUsage(format!(
             "there is no built-in job {other:?}; there are wordcount, grep, sort, convert and index, and \
              code of your own as JOB.py, as MODULE.wasm or with --mapper"
-        ),
+        ))),
     };
     Ok(JobDefinition::new(program, Vec::new(), ""))
 }
@@ -227,7 +231,7 @@ fn order_commands(spec: &mut JobDefinition) -> anyhow::Result<()> {
     let JobSettings { sort_by, sort_numeric, sort_reverse, .. } = &mut spec.settings;
     for (is_given, option) in [(sort_numeric, " -n"), (sort_reverse, " -r")] {
         if std::mem::take(is_given) {
-            ensure!(
+            ensure_usage!(
                 spec.reducers != Some(0),
                 "a job without reducers sorts nothing; leave{option} out"
             );

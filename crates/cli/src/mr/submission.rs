@@ -195,7 +195,7 @@ async fn wait(
         status = &mut ended => return Ok(status?),
         signal = interrupted() => signal?,
     };
-    bail!("{job} is being cancelled; `onefold mr status {job}` shows when")
+    bail!("{job} is being cancelled; `onefold mr show {job}` shows when")
 }
 
 async fn cancel(mapreduce: &dyn MapReduce, job: JobId) -> anyhow::Result<()> {

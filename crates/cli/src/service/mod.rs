@@ -192,7 +192,7 @@ pub async fn run(
         }
         ServiceCommand::Set { name, change } => {
             let changes = change.changes()?;
-            ensure!(
+            ensure_usage!(
                 !changes.is_empty(),
                 "nothing is to be changed; see `onefold service set --help`"
             );

@@ -273,7 +273,7 @@ impl ServicesNode {
         if view.backup.is_none() {
             let reason = format!(
                 "the service {service:?} has no backup at the moment that could take over; try again when \
-                 `onefold service status {service}` shows one"
+                 `onefold service show {service}` shows one"
             );
             return Err(refuse(RemoteCode::Conflict, reason));
         }
