@@ -88,6 +88,14 @@ impl JobState {
         self.warnings = warnings;
     }
 
+    /// Enters the job's end. The tasks that still ran have been stopped with it.
+    pub(crate) fn end(&mut self, phase: Phase, now: Timestamp) {
+        self.summary.phase = phase;
+        self.summary.ended = Some(now);
+        self.summary.maps.running = 0;
+        self.summary.reduces.running = 0;
+    }
+
     /// Share of the whole job that is done, in thousandths.
     pub fn permille(&self) -> u32 {
         permille(&self.summary)

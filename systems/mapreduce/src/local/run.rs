@@ -279,19 +279,18 @@ impl LocalRun {
                 .map_err(|error| format!("the output cannot be put into its place: {error}")),
             Outcome::Failed { reason } => Err(reason),
             Outcome::Cancelled => {
-                status.summary.phase = Phase::Cancelled;
-                status.summary.ended = Some(wall_clock());
+                status.end(Phase::Cancelled, wall_clock());
                 return;
             }
         };
-        status.summary.phase = match marked {
+        let phase = match marked {
             Ok(()) => Phase::Succeeded,
             Err(reason) => {
                 status.error = Some(reason);
                 Phase::Failed
             }
         };
-        status.summary.ended = Some(wall_clock());
+        status.end(phase, wall_clock());
     }
 }
 

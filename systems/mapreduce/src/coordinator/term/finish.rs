@@ -144,7 +144,7 @@ impl Term {
     pub(super) fn write_end(&mut self, id: JobId, outcome: Outcome, next_step: Option<JobId>) {
         let Some(mut status) = self.present_status(id) else { return };
         let Some(job) = self.jobs.get(&id) else { return };
-        status.summary.phase = match outcome {
+        let phase = match outcome {
             Outcome::Succeeded => Phase::Succeeded,
             Outcome::Cancelled => Phase::Cancelled,
             Outcome::Failed { reason } => {
@@ -152,7 +152,7 @@ impl Term {
                 Phase::Failed
             }
         };
-        status.summary.ended = Some(wall_clock());
+        status.end(phase, wall_clock());
         status.next_step = next_step;
         tracing::info!(job = %id, phase = %status.summary.phase, "a job has ended");
         self.writes.end(&status, job.form);
@@ -180,8 +180,8 @@ impl Term {
                     tokio::time::sleep(backoff.next_pause()).await;
                     continue;
                 };
-                status.summary.phase = if cancelled { Phase::Cancelled } else { Phase::Failed };
-                status.summary.ended = Some(wall_clock());
+                let phase = if cancelled { Phase::Cancelled } else { Phase::Failed };
+                status.end(phase, wall_clock());
                 status.error = (!cancelled).then(|| reason.clone());
                 let operations = put_end(&status, form);
                 match store.fenced(epoch, operations).await {
