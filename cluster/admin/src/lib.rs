@@ -102,8 +102,8 @@ pub use providers::{
     SubjectBinding,
 };
 pub use report::{
-    ClusterReport, GetClusterReport, GetMemberReport, MemberReport, NodeMemory, ReportParts,
-    Rollback, StandbyLag, StandbyProgress,
+    ClusterReport, GetClusterReport, GetMemberReport, MemberReport, NodeMemory, NodeProcessor,
+    ReportParts, Rollback, StandbyLag, StandbyProgress,
 };
 pub use services::{
     DeployService, DeployServiceWith, GetCompilation, GetServiceLog, GetServiceOptions,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use onefold_admin::{SlowCause, SlowPart};
+use onefold_admin::{MemberReport, NodeProcessor, ReportParts, SlowCause, SlowPart};
 use onefold_files::DiskLatency;
 use onefold_node_core::slow::{Detector, Verdict, Window, median};
 use onefold_part::{Part, Workers};
@@ -64,6 +64,8 @@ struct Latencies {
 /// Watches this node's disks, and some other nodes.
 pub struct SlowWatch {
     local: Arc<LocalStatus>,
+    /// The cores that this process may use.
+    cores: u64,
     state: Mutex<State>,
 }
 
@@ -94,7 +96,8 @@ struct WatchedNode {
 impl SlowWatch {
     /// One that does nothing before it is [run](Self::run).
     pub fn new(local: Arc<LocalStatus>) -> Self {
-        Self { local, state: Mutex::default() }
+        let cores = std::thread::available_parallelism().map_or(1, usize::from) as u64;
+        Self { local, cores, state: Mutex::default() }
     }
 
     /// Probes and judges. Never ends.
@@ -125,6 +128,16 @@ impl SlowWatch {
         let state = self.state.lock();
         let disks = state.disks.iter();
         disks.filter_map(|(path, disk)| Some((path.clone(), disk.detector.latency()?))).collect()
+    }
+
+    fn processor(&self) -> NodeProcessor {
+        let is_measured = onefold_metrics::process::processor_time().is_some();
+        let used = self.state.lock().processor_time.median().filter(|_| is_measured);
+        let mut processor = NodeProcessor::default();
+        processor.cores = self.cores;
+        processor.used_millicores =
+            used.map(|time| (1000.0 * time.div_duration_f64(INTERVAL)) as u64);
+        processor
     }
 
     async fn watch_own(&self) {
@@ -198,6 +211,12 @@ impl Part for SlowWatch {
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
         workers.add("slow-watch", &self, async |slow, worker| slow.run(&worker).await);
+    }
+
+    fn report(&self, wanted: ReportParts, report: &mut MemberReport) {
+        if wanted.status {
+            report.processor = Some(self.processor());
+        }
     }
 }
 

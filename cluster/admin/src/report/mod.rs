@@ -299,6 +299,8 @@ pub struct MemberReport {
     pub file_check: Option<CheckSummary>,
     /// Its memory. Part `status`.
     pub memory: Option<NodeMemory>,
+    /// Its processor. Part `status`.
+    pub processor: Option<NodeProcessor>,
     /// The nodes that hold another history of some group than this one. Part `status`.
     pub forked_nodes: Vec<NodeId>,
     /// Whether it leads the files, and has found chunks that are newer than their metadata. Part `status`.
@@ -338,6 +340,18 @@ pub struct NodeMemory {
     pub budget_bytes: u64,
     /// The resident memory of its process, where the system tells.
     pub resident_bytes: Option<u64>,
+}
+
+/// How many cores a node has, and how much of them it uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct NodeProcessor {
+    /// The cores that its process may use.
+    pub cores: u64,
+    /// What its process uses in thousandths of a core, as the median of the last seconds. `None` just after its start,
+    /// and where the system does not tell. The commands of jobs are other processes.
+    pub used_millicores: Option<u64>,
 }
 
 /// How a standby follows its primary.
