@@ -40,7 +40,7 @@ async function answer(verb, fields = {}) {
 }
 
 /**
- * With `SCREENS`, keeps pictures in that folder. Nothing may be wider than a phone.
+ * With `SCREENS`, keeps pictures in that folder. Nothing may be wider than the screen, and no table may need scrolling.
  * @param {string} name
  */
 async function look(name) {
@@ -57,6 +57,12 @@ async function look(name) {
       await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
       `${name} is too wide for ${kind}`,
     );
+    const cutOff = await page
+      .locator(".scrolls")
+      .evaluateAll((all) =>
+        all.filter((table) => table.scrollWidth > table.clientWidth).map((table) => table.textContent),
+      );
+    assert.deepEqual(cutOff, [], `a table of ${name} is cut off on ${kind}`);
   }
 }
 
@@ -322,34 +328,119 @@ test("buckets, folders, keyspaces and groups are made, a job is cancelled, a nod
   await see("verifies its replicas");
 });
 
-test("a bucket's code, quota, encryption and policy are shown", async () => {
+test("a job that has failed has nothing running", async () => {
+  await site.put("/texts/doomed", [
+    ["a", "bad"],
+    ["b", "slow"],
+  ]);
+  const job = "mr run --name doomed --lines-per-map 1 --input /texts/doomed/ --output /texts/never --mapper";
+  await assert.rejects(site.run(job, "if grep -q slow; then sleep 600; fi; exit 3"));
+  await open("jobs");
+  await page
+    .getByRole("row", { name: /doomed/ })
+    .getByRole("link")
+    .click();
+  await page.locator(".tile .badge").getByText("failed").waitFor();
+  assert.doesNotMatch(await page.locator(".tiles").innerText(), /running/);
+  await page.locator(".lane .bar.running").first().waitFor({ state: "detached" });
+  await look("job-failed");
+});
+
+test("a bucket's quota, encryption and policy are changed", async () => {
   for (const words of [
     "fs mkdir /ledger",
     "fs storage /ledger 2+1",
-    "fs quota /ledger --bytes 1G",
+    "fs quota /ledger --bytes 1234567",
     "s3 kms create books",
   ])
     await site.run(words);
   await open("lifecycle?bucket=ledger");
-  for (const text of ["erasure code 2+1", /of 1(\.0)? GiB/, "None by default", "has no policy"]) await see(text);
-  const rule = "<SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>books</KMSMasterKeyID>";
-  const statement = { Sid: "<b>a, b</b>", Effect: "Deny", Principal: "*", Action: "s3:DeleteObject" };
-  const settings = {
-    encryption: `<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>${rule}</ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>`,
-    policy: JSON.stringify({ Statement: [{ ...statement, Resource: "arn:aws:s3:::ledger/*" }] }),
+  for (const text of ["erasure code 2+1", "of 1.18 MiB", "None by default", "has no policy"]) await see(text);
+  const dialog = page.locator("dialog[open]");
+  const isRefused = async (/** @type {RegExp} */ reason) => {
+    await press("Save");
+    await dialog.getByRole("alert").getByText(reason).waitFor();
   };
-  const proof = await page.evaluate(() => localStorage.getItem("onefold-proof") ?? "");
-  for (const [name, data] of Object.entries(settings)) {
-    const headers = { "onefold-proof": proof };
-    const answer = await page.request.put(`${site.url}api/s3?bucket=ledger&${name}=`, { data, headers });
-    assert.ok(answer.ok(), await answer.text());
-  }
-  await page.reload();
+
+  await press("Edit quota");
+  await answer("Save", { Files: "7" });
+  await see("0 of 7 files");
+  assert.match(await site.run("fs quota /ledger --output json"), /\b1234567\b/);
+  await press("Edit quota");
+  await dialog.getByLabel("Unit").selectOption("GiB");
+  await dialog.getByLabel("Size").fill("1e30");
+  await isRefused(/too large/);
+  await look("edit-quota");
+  await answer("Save", { Size: "1.5", Files: "" });
+  await see(/^0 B of 1.5 GiB$/);
+
+  await press("Edit encryption");
+  await dialog.getByLabel("Default encryption").selectOption("AES256");
+  await answer("Save");
+  await see(/^SSE-S3$/);
+  await press("Edit encryption");
+  await dialog.getByLabel("Default encryption").selectOption("aws:kms");
+  await dialog.getByLabel("Key name").fill("absent");
+  await isRefused(/absent/);
+  await look("edit-encryption");
+  await answer("Save", { "Key name": "books" });
   await see("SSE-KMS with the key books");
+
+  const statement = { Sid: "<b>a, b</b>", Effect: "Deny", Principal: "*", Action: "s3:DeleteObject" };
+  const policy = JSON.stringify({ Statement: [{ ...statement, Resource: "arn:aws:s3:::ledger/*" }] });
+  await press("Edit policy");
+  await dialog.getByLabel("Policy in JSON").fill(policy.slice(0, -1));
+  await isRefused(/./);
+  await look("edit-policy");
+  await answer("Save", { "Policy in JSON": policy });
   await see('"Sid": "<b>a, b</b>"');
   await look("bucket");
+
+  await press("Edit policy");
+  await answer("Save", { "Policy in JSON": "" });
+  await see("has no policy");
+  await press("Edit encryption");
+  await dialog.getByLabel("Default encryption").selectOption("None");
+  await answer("Save");
+  await see("None by default");
   await open("buckets");
   await page.getByRole("row", { name: /books.*the cluster/ }).waitFor();
+});
+
+test("each node shows what it uses, and an older one what it tells", async () => {
+  await follow("Nodes");
+  const row = (/** @type {number} */ node) =>
+    page
+      .locator("table")
+      .first()
+      .locator("tbody tr")
+      .nth(node - 1);
+  const cell = (/** @type {number} */ node, /** @type {string} */ label) =>
+    row(node).locator(`[data-label="${label}"]`);
+  for (const node of [1, 2, 3]) {
+    await cell(node, "Processor")
+      .getByText(/^\d+% of \d+ cores?$/)
+      .waitFor();
+    for (const label of ["Memory", "Disk"])
+      await cell(node, label)
+        .getByText(/^[\d.]+ .iB of [\d.]+ .iB$/)
+        .waitFor();
+    assert.match(await cell(node, "Up for").innerText(), /^\d/);
+    assert.match(await cell(node, "Version").innerText(), /^\d+\.\d+\.\d+/);
+  }
+  await look("nodes-healthy");
+  await page.route("**/api/call/health", async (route) => {
+    const health = await (await route.fetch()).json();
+    health.status.nodes[1].processor = null;
+    await route.fulfill({ json: health });
+  });
+  await cell(2, "Processor").getByText("–").waitFor();
+  await page.unrouteAll({ behavior: "wait" });
+  await follow("Overview");
+  await page.locator(".tile", { hasText: /^Capacity used[\d.]+ .iBof [\d.]+ .iB/ }).waitFor();
+  await follow("Connect");
+  await see(`http://${site.address(1, 2)}`);
+  await look("connect");
 });
 
 test("a note that each node has stands once", async () => {
@@ -394,9 +485,13 @@ test("a broken node is told of, with what to do", async () => {
   await see("2 of 3");
   await page.locator(".findings").getByText("does not answer").first().waitFor();
   await page.locator(".findings").getByText("under-replicated").first().waitFor();
+  await see("in 2 of 3 zones");
+  await see("on 2 of 3 nodes");
   await look("broken");
   await follow("Nodes");
   await see(/no answer since \d/);
+  await see(/chunks?: they wait for a node or disk that holds no other replica/);
+  assert.doesNotMatch(await page.locator("main").innerText(), /room/);
   await look("nodes");
   // A node that leads a group is linked there too.
   await page.getByRole("link", { name: "Node 1", exact: true }).first().click();
@@ -425,6 +520,9 @@ test("an old cookie leads to the sign-in, and a member sees only what is granted
   await see("docs/");
   assert.equal(await page.getByRole("checkbox", { name: /^Select/ }).count(), 0);
   assert.equal(await page.getByRole("button", { name: /Upload|New folder/ }).count(), 0);
+  await open("lifecycle?bucket=texts");
+  await see("Stored as");
+  assert.equal(await page.getByRole("button", { name: /^Edit/ }).count(), 0);
   await open("folder?bucket=sensors");
   await page.getByRole("alert").waitFor();
   await site.run("user remove ann");

@@ -38,18 +38,15 @@ export class Site {
   peers = [1, 2, 3].map((node) => this.address(node, 0)).join();
   url = `http://${this.address(1, 3)}/`;
 
-  /** @param {number} node */
-  start(node) {
+  /**
+   * @param {number} node
+   * @param {string[]} [own] Flags in place of those that make it one of the three.
+   */
+  start(node, own = [`--join=${this.peers}`, `--zone=zone-${"abc"[node - 1]}`]) {
     const ports = ["listen", "etcd-listen", "s3-listen", "http-listen"].map(
       (flag, port) => `--${flag}=${this.address(node, port)}`,
     );
-    const flags = [
-      `--data-dir=node-${node}`,
-      `--join=${this.peers}`,
-      `--zone=zone-${"abc"[node - 1]}`,
-      `--keyspace-port-offset=${node}`,
-      "--stop-with-stdin",
-    ];
+    const flags = [...own, `--data-dir=node-${node}`, `--keyspace-port-offset=${node}`, "--stop-with-stdin"];
     this.nodes.set(
       node,
       spawn(PROGRAM, ["start", ...ports, ...flags], {

@@ -46,6 +46,14 @@ interface NodeStatus {
   log_bytes: number;
   table_bytes: number;
 }
+interface NodeReport {
+  node: number;
+  address: string;
+  status: NodeStatus | null;
+  error: string | null;
+  processor: { cores: number; used_millicores: number | null } | null;
+  memory: { budget_bytes: number; resident_bytes: number | null } | null;
+}
 interface Server {
   node: number;
   alive: boolean;
@@ -106,7 +114,21 @@ interface Delivery {
   error: string | null;
 }
 
+interface WaitingChunks {
+  chunks: number;
+  reason: string;
+}
+
+interface ClientPort {
+  address: string;
+  is_at_console_host: boolean;
+  issuer: "cluster" | "other" | "temporary" | null;
+  needs_client_certificate: boolean;
+}
+
 interface Health {
+  waiting_chunks: WaitingChunks[];
+  group_names: Record<number, string>;
   mounts: Mount[];
   deliveries: Delivery[];
   redundancy: Redundancy | null;
@@ -116,9 +138,8 @@ interface Health {
   members: Member[];
   groups: Record<number, { holds: number; leads: number }>;
   status: {
-    nodes: { node: number; address: string; status: NodeStatus | null; error: string | null }[];
+    nodes: NodeReport[];
     files: Usage | null;
-    keyspaces: Record<string, string>;
   };
 }
 
@@ -146,17 +167,21 @@ interface Totals {
   files: number;
   bytes: number;
 }
+interface Quota {
+  bytes: number | null;
+  files: number | null;
+}
 interface Bucket {
   name: string;
   created: number;
   used?: Totals;
-  quota?: { bytes: number | null };
+  quota?: Quota;
   versioning?: string;
 }
 
 interface BucketDetails {
   used: Totals;
-  quota: { bytes: number | null; files: number | null };
+  quota: Quota;
   storage: string;
   code: string | null;
   problem: string | null;
@@ -182,7 +207,14 @@ interface Keyspace {
   leader: number | null;
   members: number[];
   port: number | null;
-  usage: { keys: number; revision: number; live_bytes: number; history_bytes: number; quota_bytes: number } | null;
+  usage: {
+    keys: number;
+    revision: number;
+    live_bytes: number;
+    history_bytes: number;
+    quota_bytes: number;
+    is_full: boolean;
+  } | null;
 }
 interface KeyRecord {
   key: string;
@@ -368,6 +400,7 @@ interface Calls {
   "call/backup.schedule": [null, BackupSchedule | null];
   "call/backup.list": [null, BackupList];
   "call/files.bucket": [string, BucketDetails];
+  "call/files.set_quota": [[bucket: string, Quota], null];
   "call/s3.kms_list": [null, NamedKey[]];
   "call/standby.status": [null, Sites];
   "call/cluster.placement": [null, Placement];

@@ -6,6 +6,7 @@ import { button, icon, muted, reason, toasts } from "./lib/widgets.js";
 import { showAccess } from "./views/access.js";
 import { showAudit } from "./views/audit.js";
 import { showBuckets } from "./views/buckets.js";
+import { showConnect } from "./views/connect.js";
 import { showFile } from "./views/file.js";
 import { showFolder } from "./views/folder.js";
 import { showJob, showJobs } from "./views/jobs.js";
@@ -36,6 +37,7 @@ const SECTIONS = [
   { title: "Key-value", icon: "keys", isFor: isUser, views: { keyspaces: showKeyspaces, keys: showKeys } },
   { title: "Jobs", icon: "jobs", isFor: isUser, views: { jobs: showJobs, job: showJob } },
   { title: "Services", icon: "services", isFor: isUser, views: { services: showServices, service: showService } },
+  { title: "Connect", icon: "connect", isFor: () => true, views: { connect: showConnect } },
   { title: "Recovery", icon: "recovery", isFor: oversees, views: { recovery: showRecovery } },
   { title: "Access", icon: "access", isFor: (me) => me.is_user || me.role === "admin", views: { access: showAccess } },
   { title: "Audit log", icon: "file", isFor: isAdmin, views: { audit: showAudit } },
@@ -103,7 +105,6 @@ function frame(me) {
     const root = h("div", { class: "stack view" });
     fill(main, root).focus({ preventScroll: true });
     scrollTo(0, 0);
-    menu.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
     section.views[name]({ root, query: new URLSearchParams(query), signal: shown.signal, me });
   };
   route();

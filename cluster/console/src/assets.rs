@@ -24,6 +24,7 @@ const FILES: &[(&str, &str)] = files! {
     "views/access.js" "views/bucket.js" "views/buckets.js" "views/file.js" "views/folder.js" "views/history.js" "views/jobs.js"
     "views/keys.js" "views/lifecycle.js" "views/nodes.js" "views/overview.js" "views/services.js"
     "views/audit.js" "views/recovery.js" "views/sign-in.js" "views/timeline.js" "views/uploads.js"
+    "lib/snippets.js" "views/bucket-forms.js" "views/connect.js" "views/repair.js" "views/resources.js"
 };
 
 static TAGS: LazyLock<Vec<String>> = LazyLock::new(|| {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use onefold_admin::*;
 use onefold_files::methods::GetStorage;
-use onefold_files::{FilePath, FileSystem, NativeFiles, RemoteFiles};
+use onefold_files::{FilePath, FileSystem, FilesError, NativeFiles, Quota, RemoteFiles};
 use onefold_mapreduce::methods::{
     CancelMethod, DescribeMethod, ListMethod, LogsMethod, StateMethod, StateRequest, TimelineMethod,
 };
@@ -127,12 +127,27 @@ impl Calls {
                     "problem": storage.problem,
                 }))
             }
+            "files.set_quota" => {
+                let (bucket, quota): (String, Quota) = parse(body)?;
+                json(&files.set_quota(&bucket, quota).await.map_err(refusal_of_files)?)
+            }
             "files.totals" => {
                 let path: FilePath = parse::<String>(body)?.parse().map_err(Refusal::invalid)?;
                 json(&files.totals(&path).await.map_err(Refusal::unavailable)?)
             }
             _ => Err(Refusal::unknown()),
         }
+    }
+}
+
+/// The client of files reports a missing right as an invalid request.
+fn refusal_of_files(error: FilesError) -> Refusal {
+    match error {
+        FilesError::NoSuchBucket { .. } => Refusal::new(StatusCode::NOT_FOUND, error),
+        FilesError::Invalid { .. } | FilesError::InvalidBucketName { .. } => {
+            Refusal::invalid(error)
+        }
+        _ => Refusal::unavailable(error),
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
+use crate::ports::ClientPorts;
 use crate::reply::{REQUEST_BYTES_MAX, Refusal, Reply, body, json};
 use crate::session::{Authenticator, PROOF_HEADER, SIGN_IN_BYTES_MAX};
 use crate::{assets, keys, objects};
@@ -39,6 +40,8 @@ pub struct Backend {
     pub cluster: ClusterId,
     /// The node.
     pub node: NodeId,
+    /// Where clients reach it.
+    pub ports: ClientPorts,
     /// Users and keys.
     pub authenticator: Box<dyn Authenticator>,
     /// All that the peer port answers, with its interceptor.
@@ -206,6 +209,7 @@ impl ApiRequest {
         match (method, path) {
             (Method::GET, "session") => self.describe(&session),
             (Method::DELETE, "session") => self.sign_out(&session).await,
+            (Method::GET, "ports") => json(&self.backend.ports),
             (_, "s3") => self.objects(session.identity, request).await,
             (Method::POST, _) => {
                 let body = body(request, REQUEST_BYTES_MAX).await?;

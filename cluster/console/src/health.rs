@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use onefold_admin::doctor::judge_report;
 use onefold_admin::{ClusterReport, GetClusterReport, ReportParts, Role};
-use onefold_types::NodeId;
 use onefold_types::tagged::Tagged;
+use onefold_types::{GroupId, NodeId};
 use serde_json::{Value, json};
 
 use crate::calls::Calls;
@@ -22,9 +22,17 @@ impl Calls {
     }
 }
 
+/// What `onefold status` calls the groups of one node.
+fn group_names(report: &ClusterReport, node: Option<NodeId>) -> BTreeMap<GroupId, String> {
+    let status = report.statuses().find(|status| Some(status.node) == node);
+    let replicas = status.iter().flat_map(|status| &status.groups);
+    replicas.map(|replica| (replica.group, report.group_name(replica.group))).collect()
+}
+
 /// The findings and the nodes. Only the node that is `shown` keeps its groups and disks; the others' are counted.
 pub(crate) fn for_page(mut report: ClusterReport, shown: Option<NodeId>) -> Value {
     let findings = judge_report(&report);
+    let group_names = group_names(&report, shown);
     let mut nodes = Vec::new();
     let mut groups = BTreeMap::new();
     let mut keyspaces = BTreeMap::new();
@@ -56,6 +64,8 @@ pub(crate) fn for_page(mut report: ClusterReport, shown: Option<NodeId>) -> Valu
             "address": member.address,
             "status": member.status,
             "error": member.error,
+            "processor": member.processor,
+            "memory": member.memory,
         }));
     }
     for known in &mut report.registry {
@@ -73,9 +83,11 @@ pub(crate) fn for_page(mut report: ClusterReport, shown: Option<NodeId>) -> Valu
         },
         "members": report.registry,
         "groups": groups,
+        "group_names": group_names,
         "disks": shown_disks,
         "failed_disks": failed_disks,
         "redundancy": report.redundancy,
+        "waiting_chunks": report.delays.unwrap_or_default().waiting,
         "mounts": mounts.live,
         "deliveries": report.notifications.unwrap_or_default().listed,
     })

@@ -9,6 +9,7 @@
 //!   keys     the key-value store            ─► the same
 //!   objects  files, and links to them       ─► the S3 gateway
 //!   offers   which buttons to show          ─► the authorizer
+//!   ports    how clients connect
 //! history    a node's last hours, for charts
 //! ```
 //!
@@ -25,9 +26,11 @@ pub mod history;
 mod keys;
 mod objects;
 mod offers;
+mod ports;
 mod reply;
 mod session;
 
 pub use calls::{AuditLines, ReadAudit};
 pub use front::{Backend, Connection, Console};
+pub use ports::{ClientPort, ClientPorts, Issuer};
 pub use session::{AccessKey, Authenticator, Identity};

@@ -10,12 +10,13 @@
 //! | `client_calls` | when clients' calls on files run |
 //! | `start` | starting the ports and the background workers |
 //! | `tasks`, `stop` | running those, and graceful shutdown |
-//! | `security`, `repair`, `settings` | what these need of the configuration |
+//! | `security`, `repair`, `settings`, `client_ports` | what these need of the configuration |
 //! | `listening`, `open_files`, `memory` | binding ports; dividing the limit of open files, and the memory |
 //!
 //! Internal to Onefold: this crate has no stable API.
 
 mod client_calls;
+mod client_ports;
 mod config;
 mod listening;
 mod memory;

@@ -161,7 +161,7 @@ async fn serve(
     let server = server.with_scheduler(start::client_calls(process, &parts));
     let mut peer_port =
         tokio::spawn(server.serve(identity, router.clone(), close_peer_port.clone()));
-    process.runtimes.data.hosting(|| start::console(&parts, console, router, &mut tasks));
+    process.runtimes.data.hosting(|| start::console(process, &parts, console, router, &mut tasks));
     start::etcd(process, &parts, listeners.etcd, &mut tasks);
     start::s3(process, &parts, listeners.s3, &mut tasks);
     start::services(process, &parts, &mut tasks);

@@ -22,6 +22,7 @@ use onefold_types::retry::RetryPolicy;
 use onefold_worker::{Priority, Yielding};
 
 use crate::client_calls::ClientCalls;
+use crate::client_ports;
 use crate::config::NodeConfig;
 use crate::parts::{Parts, Process};
 use crate::tasks::Tasks;
@@ -68,8 +69,7 @@ fn plan_own_workers(config: &NodeConfig, parts: &Parts, workers: &mut Workers) {
         );
     });
 
-    let etcd = config.etcd_advertise.clone();
-    let etcd = etcd.unwrap_or_else(|| client_address(&config.advertise, &config.etcd_listen));
+    let etcd = client_ports::etcd_address(config);
     let offset = config.keyspace_port_offset;
     workers.add("address-watch", placement, async move |placement, worker| {
         placement.addresses.watch(&placement.member, etcd, offset, &worker).await;
@@ -206,9 +206,16 @@ pub(crate) fn services(process: &Process, parts: &Parts, tasks: &mut Tasks) {
 }
 
 /// Gives the console, which the HTTP port already shows, the node to ask.
-pub(crate) fn console(parts: &Parts, console: Console, router: Router, tasks: &mut Tasks) {
+pub(crate) fn console(
+    process: &Process,
+    parts: &Parts,
+    console: Console,
+    router: Router,
+    tasks: &mut Tasks,
+) {
     let (member, access) = (parts.member.clone(), parts.access.clone());
     let (files, traffic) = (parts.systems.files.files(), parts.monitoring.sampler.s3.clone());
+    let ports = client_ports::describe(&process.config, &process.security);
     tasks.for_clients("the console", async move |until| {
         let config = onefold_s3::Config {
             traffic,
@@ -218,6 +225,7 @@ pub(crate) fn console(parts: &Parts, console: Console, router: Router, tasks: &m
         let backend = Backend {
             cluster: member.cluster,
             node: member.id,
+            ports,
             authenticator: access.for_console(),
             router: Arc::new(router),
             peers: member.peers.clone(),

@@ -82,6 +82,9 @@ export function shownInAddress() {
 /** @returns {Promise<Me>} */
 export const whoAmI = async () => json(await request("session"));
 
+/** @returns {Promise<{ s3: ClientPort, etcd: ClientPort }>} */
+export const clientPorts = async () => json(await request("ports"));
+
 /** The browser forgets the session even when the cluster cannot note its end. */
 export async function signOut() {
   const asked = request("session", { method: "DELETE" });

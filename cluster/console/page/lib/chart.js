@@ -75,7 +75,7 @@ export function lineChart(title, series, { format, least, base }, signal) {
       chosen && svg("line", { class: "cursor", x1: x(chosen.from_s), x2: x(chosen.from_s), y1: TOP, y2: y(0) });
     update(plot, levels, times, lines, cursor);
     const shown = chosen ?? points.at(-1);
-    update(when, shown ? clock(shown.from_s * 1000) : "nothing measured yet");
+    update(when, shown ? clock(shown.from_s * 1000) : "no measurements");
     update(
       legend,
       series.map(([name, value], place) => {

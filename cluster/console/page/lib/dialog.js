@@ -90,14 +90,15 @@ export const input = (label, name, attributes = {}, hint) =>
  * @param {string} label
  * @param {string} name
  * @param {[value: string | number, text: string][]} options
+ * @param {string | number} [chosen] The value at first.
  */
-export const choice = (label, name, options) =>
+export const choice = (label, name, options, chosen) =>
   labelled(
     label,
     h(
       "select",
       { name },
-      options.map(([value, text]) => h("option", { value }, text)),
+      options.map(([value, text]) => h("option", { value, selected: value === chosen }, text)),
     ),
   );
 
@@ -106,9 +107,27 @@ export const choice = (label, name, options) =>
  * @param {string} name
  * @param {string} text
  * @param {Child} [hint]
+ * @param {number} [rows]
  */
-export const area = (label, name, text, hint) =>
-  labelled(label, Object.assign(h("textarea", { name, rows: 6, spellcheck: "false" }), { value: text }), hint);
+export const area = (label, name, text, hint, rows = 6) =>
+  labelled(label, Object.assign(h("textarea", { name, rows, spellcheck: "false" }), { value: text }), hint);
+
+/**
+ * @param {string} text
+ * @param {() => void} select Selects the text where it is shown.
+ * @param {string} [kind] Of the button.
+ */
+export function copyButton(text, select, kind) {
+  const copy = async () => {
+    select();
+    // Pages without TLS have no clipboard.
+    if (isSecureContext) await navigator.clipboard.writeText(text);
+    else if (!document.execCommand("copy")) return toast("bad", "the browser does not copy; the text is selected");
+    fill(control, "Copied");
+  };
+  const control = button("Copy", copy, kind);
+  return control;
+}
 
 /**
  * Text to take along.
@@ -118,12 +137,6 @@ export const area = (label, name, text, hint) =>
 export function copyable(label, value) {
   const shown = h("input", { value, readonly: true, "aria-label": label });
   shown.onfocus = () => shown.select();
-  const copy = button("Copy", async () => {
-    shown.select();
-    // Pages without TLS have no clipboard.
-    if (isSecureContext) await navigator.clipboard.writeText(value);
-    else if (!document.execCommand("copy")) return toast("bad", "the browser does not copy; the text is selected");
-    fill(copy, "Copied");
-  });
+  const copy = copyButton(value, () => shown.select());
   return h("div", { class: "field" }, h("span", {}, label), h("div", { class: "beside" }, shown, copy));
 }

@@ -2,8 +2,11 @@
 
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
-const MOMENT = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+const MOMENT = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+
+/** Each is 1,024 times the one before. */
+export const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 
 /** @param {number} number */
 export const whole = (number) => WHOLE.format(number);
@@ -21,7 +24,7 @@ export const count = (number, noun) => `${whole(number)} ${noun}${number === 1 ?
 export function bytes(number) {
   const power = Math.min(Math.max(Math.floor(Math.log2(number) / 10), 0), 5);
   const scaled = number / 1024 ** power;
-  return `${scaled < 1000 ? short(scaled) : Math.round(scaled)} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
+  return `${scaled < 1000 ? short(scaled) : Math.round(scaled)} ${BYTE_UNITS[power]}`;
 }
 
 /** @param {number} seconds */

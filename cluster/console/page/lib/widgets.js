@@ -12,6 +12,7 @@ const ICONS = {
   services: "M12 3l8 4.5v9L12 21l-8-4.5v-9zM4 7.5l8 4.5 8-4.5M12 12v9",
   access: "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8zM4 21c0-4 3-6 8-6s8 2 8 6",
   recovery: "M4 12a8 8 0 1 0 3-6.2L4 8M4 3v5h5M12 8v4l3 2",
+  connect: "M9 3v5M15 3v5M6 8h12v4a6 6 0 0 1-12 0zM12 18v3",
   good: "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18zM8 12l3 3 5-6",
   warn: "M12 4l9 16H3zM12 10v4M12 17h.01",
   bad: "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18zM9 9l6 6M15 9l-6 6",
@@ -150,9 +151,12 @@ export const facts = (all) =>
     all.map((it) => it && [h("dt", {}, it[0]), h("dd", {}, it[1])]),
   );
 
+/** A table with more columns does not fit a phone. There each of its rows becomes a block of labelled values. */
+const PHONE_COLUMNS_MAX = 3;
+
 /**
  * @template R
- * @param {[title: string, cell: (row: R) => Child, kind?: string][]} columns Kinds: `number`, `wide` (not on phones), `text` (wraps).
+ * @param {[title: string, cell: (row: R) => Child, kind?: string][]} columns Kinds: `number`, `text` (wraps), `mono`.
  * @param {R[]} rows
  * @param {Child} [none] What stands there without rows.
  */
@@ -167,10 +171,11 @@ export function table(columns, rows, none = "None.") {
     h(
       "tr",
       {},
-      columns.map(([, cell, kind]) => h("td", { class: kind }, cell(row))),
+      columns.map(([title, cell, kind]) => h("td", { class: kind, "data-label": title }, cell(row))),
     ),
   );
-  return h("div", { class: "scrolls" }, h("table", {}, h("thead", {}, head), h("tbody", {}, body)));
+  const layout = columns.length > PHONE_COLUMNS_MAX && "stacks";
+  return h("div", { class: "scrolls" }, h("table", { class: layout }, h("thead", {}, head), h("tbody", {}, body)));
 }
 
 /**

@@ -53,7 +53,7 @@ function addUser() {
       {},
       "For ",
       h("code", {}, "onefold login"),
-      " on the user's machine. It is good once, for an hour.",
+      " on the user's machine. It works once, for an hour.",
     );
     if (token) ask(`A token for ${value("name")}`, [copyable("Token", token), how], null);
   });
@@ -194,7 +194,7 @@ export function showAccess({ root, signal, me }) {
           [
             ["User", nameOf],
             ["Role", (it) => badge(it.role === "admin" ? "info" : "plain", it.role ?? "")],
-            ["Groups", memberships, "text wide"],
+            ["Groups", memberships, "text"],
             ["Grants", rights, "text"],
             ["", offered],
           ],
@@ -232,7 +232,6 @@ export function showAccess({ root, signal, me }) {
                   it.policy !== null && badge("plain", "policy"),
                   it.loopback_only && badge("plain", "loopback only"),
                 ),
-              "wide",
             ],
             ["", (it) => actions(button("Remove", () => removeKey(it.access_key), "small danger"))],
           ],

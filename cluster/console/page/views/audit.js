@@ -39,8 +39,8 @@ export function showAudit({ root, signal }) {
           "text mono",
         ],
         ["Outcome", (it) => [badge(TONES[it.outcome] ?? "plain", it.outcome), " ", it.reason], "text"],
-        ["From", (it) => it.from, "wide"],
-        ["Node", (it) => it.node, "number wide"],
+        ["From", (it) => it.from],
+        ["Node", (it) => it.node, "number"],
       ],
       events
         .sort((a, b) => a.time_ms - b.time_ms)

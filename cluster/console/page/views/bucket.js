@@ -1,31 +1,37 @@
 // How a bucket is stored and protected: its code, quota, encryption and policy.
 
-import { Refusal, call } from "../lib/api.js";
+import { Refusal, call, isAdmin, may } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { bytes, whole } from "../lib/format.js";
 import { field, read, s3 } from "../lib/s3.js";
-import { badge, card, empty, facts, muted, sentence } from "../lib/widgets.js";
+import { badge, button, card, empty, facts, muted, sentence } from "../lib/widgets.js";
+import { changeEncryption, changePolicy, changeQuota } from "./bucket-forms.js";
+
+const FORBIDDEN = "You may not see it.";
 
 /**
- * What `show` makes of a setting, or why there is nothing to show. Each setting takes a right of its own.
+ * Each setting takes a right of its own.
  * @template T
  * @param {Promise<T>} asked
- * @param {(setting: T) => Child} show
- * @param {string} none
- * @param {(words: Child) => Child} [say]
+ * @returns {Promise<{ mayRead: boolean, value: T | null }>} The value is null where nothing is set.
  */
-const shown = (asked, show, none, say = muted) =>
-  asked.then(show, (error) => {
+async function setting(asked) {
+  try {
+    return { mayRead: true, value: await asked };
+  } catch (error) {
     if (!(error instanceof Refusal)) throw error;
-    if (error.status === 403) return say("You may not see it.");
-    if (error.status === 404 && error.code !== "NoSuchBucket") return say(none);
+    if (error.status === 403) return { mayRead: false, value: null };
+    if (error.status === 404 && error.code !== "NoSuchBucket") return { mayRead: true, value: null };
     throw error;
-  });
+  }
+}
 
-/** @param {Element} configuration */
+/** @param {Element | null} configuration */
 function encryption(configuration) {
+  if (!configuration) return muted("None by default.");
+  if (field(configuration, "SSEAlgorithm") === "AES256") return "SSE-S3";
   const key = field(configuration, "KMSMasterKeyID");
-  return key ? ["SSE-KMS with the key ", h("code", {}, key)] : "SSE-S3";
+  return ["SSE-KMS", key !== "" && [" with the key ", h("code", {}, key)]];
 }
 
 /** @param {BucketDetails} bucket */
@@ -63,21 +69,37 @@ function indented(policy) {
 }
 
 /**
- * An access key that is no user gets only what S3 tells.
+ * An access key that is no user gets only what S3 tells. A setting that somebody may not see is not offered for a change.
  * @param {string} bucket
  * @param {Place} place
+ * @param {() => unknown} refresh
  */
-export async function bucketCards(bucket, { me, signal }) {
-  const policyText = s3("GET", { bucket, policy: "" }, { signal }).then((answer) => answer.text());
-  const [details, encrypted, policy] = await Promise.all([
+export async function bucketCards(bucket, { me, signal }, refresh) {
+  const [details, encrypted, policy, [mayEncrypt, maySetPolicy]] = await Promise.all([
     me.role === null ? null : call("call/files.bucket", bucket, signal).catch(() => null),
-    shown(read({ bucket, encryption: "" }, signal), encryption, "None by default."),
-    shown(policyText, (text) => h("pre", {}, indented(text)), "The bucket has no policy.", empty),
+    setting(read({ bucket, encryption: "" }, signal)),
+    setting(s3("GET", { bucket, policy: "" }, { signal }).then((answer) => answer.text())),
+    may({ files: ["PutEncryptionConfiguration", bucket, null] }, { files: ["PutBucketPolicy", bucket, null] }),
   ]);
+  /** @type {(label: string, form: () => Promise<boolean>) => Child} */
+  const offer = (label, form) => button(label, () => form().then(refresh), "small");
   const rows = facts([
     !!details && ["Stored as", storage(details)],
     !!details && ["Quota", quota(details)],
-    ["Encryption", encrypted],
+    ["Encryption", encrypted.mayRead ? encryption(encrypted.value) : muted(FORBIDDEN)],
   ]);
-  return [card("Storage", rows), card("Policy", policy)];
+  const policyText = indented(policy.value ?? "");
+  return [
+    card(
+      "Storage",
+      rows,
+      details && isAdmin(me) && offer("Edit quota", () => changeQuota(bucket, details.quota)),
+      encrypted.mayRead && mayEncrypt && offer("Edit encryption", () => changeEncryption(bucket, encrypted.value)),
+    ),
+    card(
+      "Policy",
+      policyText ? h("pre", {}, policyText) : empty(policy.mayRead ? "The bucket has no policy." : FORBIDDEN),
+      policy.mayRead && maySetPolicy && offer("Edit policy", () => changePolicy(bucket, policyText)),
+    ),
+  ];
 }

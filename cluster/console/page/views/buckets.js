@@ -66,7 +66,7 @@ async function accounts(signal) {
         ["Refused", (account) => whole(account.refused_requests), "number"],
         ["Received", (account) => bytes(account.received_bytes), "number"],
         ["Sent", (account) => bytes(account.sent_bytes), "number"],
-        ["Rate limits", rates, "wide"],
+        ["Rate limits", rates],
       ],
       all,
     ),
@@ -87,7 +87,7 @@ async function namedKeys(signal) {
         ["Key", (key) => [key.name, " ", key.is_disabled && badge("warn", "disabled")]],
         ["Held by", (key) => (key.vault_key === null ? "the cluster" : `Vault's key ${key.vault_key}`)],
         ["Versions", (key) => whole(key.versions), "number"],
-        ["Rotated", (key) => moment(key.rotated), "wide"],
+        ["Rotated", (key) => moment(key.rotated)],
       ],
       keys,
     ),
@@ -102,24 +102,16 @@ export function showBuckets(place) {
       table(
         [
           ["Bucket", (it) => link(href("folder", { bucket: it.name }), icon("folder"), it.name)],
-          ["Files", (it) => (it.used ? whole(it.used.files) : muted("–")), "number"],
-          [
-            "Size",
-            (it) => [
-              it.used ? bytes(it.used.bytes) : muted("–"),
-              !!it.quota?.bytes && muted(` of ${bytes(it.quota.bytes)}`),
-            ],
-            "number",
-          ],
+          ["Files", (it) => (it.used ? ofQuota(it.used.files, it.quota?.files ?? null, whole) : muted("–")), "number"],
+          ["Size", (it) => (it.used ? ofQuota(it.used.bytes, it.quota?.bytes ?? null, bytes) : muted("–")), "number"],
           [
             "Versions",
             (it) =>
               it.versioning === "Enabled"
                 ? badge("info", "kept")
                 : muted(it.versioning === "Suspended" ? "suspended" : "–"),
-            "wide",
           ],
-          ["Created", (it) => moment(it.created), "wide"],
+          ["Created", (it) => moment(it.created)],
         ],
         await buckets(place),
         "There is no bucket that you may see.",

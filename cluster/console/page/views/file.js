@@ -146,8 +146,8 @@ async function versions({ bucket, key, versionId: shown }, signal, reload) {
             it.version === shown && badge("info", "shown"),
           ],
         ],
-        ["Version", (it) => h("code", {}, it.version), "wide"],
-        ["Size", (it) => !it.isRemoved && bytes(it.bytes), "number wide"],
+        ["Version", (it) => h("code", {}, it.version)],
+        ["Size", (it) => !it.isRemoved && bytes(it.bytes), "number"],
         [
           "",
           (it) =>

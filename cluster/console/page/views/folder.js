@@ -130,7 +130,7 @@ export function showFolder({ root, query, signal, me }) {
         [mayDelete] = allowed;
         return { rows: entries.filter((it) => it.isLatest && it.key !== prefix), next };
       },
-      filter.value ? "No name begins so." : "Nothing here. Drop files or folders on this page to upload them.",
+      filter.value ? "No name begins so." : "Nothing here. If you may upload, drop files or folders on this page.",
     );
     if (me.role === null) return;
     call("call/files.totals", `/${bucket}/${prefix}`, signal).then(

@@ -31,16 +31,36 @@ const phase = (/** @type {Job} */ it) => badge(TONES[it.phase] ?? "info", it.pha
 const took = (/** @type {Job} */ it) => duration(((it.ended ?? Date.now()) - it.submitted) / 1000);
 
 /**
+ * What unfinished tasks had done counts only while the job runs.
  * @param {TaskCounts} tasks
+ * @param {Job} job
+ */
+const shareDone = (tasks, job) => (job.ended === null ? tasks.permille / 1000 : tasks.done / tasks.total);
+
+/**
+ * @param {TaskCounts} tasks
+ * @param {Job} job
  * @param {string} label
  */
-const progress = (tasks, label) =>
+const progress = (tasks, job, label) =>
   h(
     "span",
     { class: "measured" },
-    meter(tasks.permille / 1000, label),
+    meter(shareDone(tasks, job), label),
     muted(`${whole(tasks.done)} of ${whole(tasks.total)}`),
   );
+
+/**
+ * @param {string} label
+ * @param {TaskCounts} tasks
+ * @param {Job} job
+ * @returns {[label: string, value: Child, detail: Child]}
+ */
+function taskTile(label, tasks, job) {
+  // Releases up to 0.4.0 stored the last count of running tasks with the job's end.
+  const running = job.ended === null && `${whole(tasks.running)} running now`;
+  return [label, `${whole(tasks.done)} of ${whole(tasks.total)}`, [running, meter(shareDone(tasks, job), label)]];
+}
 
 /** @param {Place} place */
 export function showJobs({ root, query, signal }) {
@@ -52,10 +72,10 @@ export function showJobs({ root, query, signal }) {
         ["Job", (it) => link(href("job", { job: it.job }), jobName(it.job))],
         ["Name", (it) => h("bdi", {}, it.name), "text"],
         ["State", phase],
-        ["Map", (it) => progress(it.maps, "Map tasks"), "wide"],
-        ["Reduce", (it) => progress(it.reduces, "Reduce tasks"), "wide"],
-        ["Submitted", (it) => moment(it.submitted), "wide"],
-        ["Took", took, "number wide"],
+        ["Map", (it) => progress(it.maps, it, "Map tasks")],
+        ["Reduce", (it) => progress(it.reduces, it, "Reduce tasks")],
+        ["Submitted", (it) => moment(it.submitted)],
+        ["Duration", took, "number"],
       ],
       jobs,
       ["No jobs here. ", h("code", {}, "onefold mr run"), " starts one."],
@@ -135,21 +155,9 @@ export function showJob({ root, query, signal }) {
       status.error !== null && notice("bad", h("pre", {}, status.error)),
       tiles([
         ["State", phase(summary), `${summary.ended ? "took" : "for"} ${took(summary)}`],
-        [
-          "Map tasks",
-          `${whole(summary.maps.done)} of ${whole(summary.maps.total)}`,
-          meter(summary.maps.permille / 1000, "Map tasks"),
-        ],
-        [
-          "Reduce tasks",
-          `${whole(summary.reduces.done)} of ${whole(summary.reduces.total)}`,
-          meter(summary.reduces.permille / 1000, "Reduce tasks"),
-        ],
-        [
-          "Failed attempts",
-          whole(status.failed_attempts),
-          `${whole(summary.maps.running + summary.reduces.running)} running now`,
-        ],
+        taskTile("Map tasks", summary.maps, summary),
+        taskTile("Reduce tasks", summary.reduces, summary),
+        ["Failed attempts", whole(status.failed_attempts)],
       ]),
       card("Attempts by node", drawTimeline(timeline, attempts, logs)),
       notable.length > 0 &&
@@ -158,9 +166,9 @@ export function showJob({ root, query, signal }) {
           table(
             [
               ["Task", taskButton],
-              ["Attempt", (it) => it.attempt, "wide"],
+              ["Attempt", (it) => it.attempt],
               ["Node", (it) => it.node],
-              ["How", remarks, "text"],
+              ["How", remarks],
               ["Took", (it) => duration(it.took / 1000), "number"],
             ],
             notable.slice(0, NOTABLE_SHOWN_MAX),
@@ -172,7 +180,7 @@ export function showJob({ root, query, signal }) {
           table(
             [
               ["Task", taskButton],
-              ["Attempt", (it) => it.attempt, "wide"],
+              ["Attempt", (it) => it.attempt],
               ["Node", (it) => it.node],
               ["Reason", (it) => h("pre", {}, it.reason), "text"],
             ],

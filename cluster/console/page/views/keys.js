@@ -55,7 +55,9 @@ export function showKeyspaces({ root, signal }) {
                 ? badge("warn", it.state)
                 : it.leader === null
                   ? badge("bad", "no leader")
-                  : badge("good", "active"),
+                  : it.usage?.is_full
+                    ? badge("bad", "full")
+                    : badge("good", "active"),
           ],
           ["Keys", (it) => it.usage && whole(it.usage.keys), "number"],
           [
@@ -65,14 +67,10 @@ export function showKeyspaces({ root, signal }) {
                 bytes(usage.live_bytes + usage.history_bytes),
                 usage.quota_bytes > 0 && muted(` of ${bytes(usage.quota_bytes)}`),
               ],
-            "number wide",
+            "number",
           ],
-          ["Revision", (it) => it.usage && whole(it.usage.revision), "number wide"],
-          [
-            "Nodes",
-            (it) => it.members.map((node) => (node === it.leader ? `${node} (leads)` : node)).join(", "),
-            "wide",
-          ],
+          ["Revision", (it) => it.usage && whole(it.usage.revision), "number"],
+          ["Nodes", (it) => it.members.map((node) => (node === it.leader ? `${node} (leads)` : node)).join(", ")],
           [
             "",
             (it) =>
@@ -174,10 +172,10 @@ async function watch(asked, into, signal) {
         trouble !== undefined && failure(trouble),
         table(
           [
-            ["Revision", (it) => whole(it.revision)],
-            ["", (it) => (it.is_deleted ? badge("warn", "delete") : badge("info", "put"))],
             ["Key", (it) => h("bdi", {}, keyOf(it)), "text mono"],
-            ["Value", glimpse, "text wide mono"],
+            ["Change", (it) => (it.is_deleted ? badge("warn", "delete") : badge("info", "put"))],
+            ["Revision", (it) => whole(it.revision)],
+            ["Value", glimpse, "text mono"],
           ],
           events,
           "Watching. Nothing has changed yet.",

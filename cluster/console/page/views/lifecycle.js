@@ -160,7 +160,7 @@ export function showLifecycle(place) {
       ],
       ifMay({ files: ["DeleteBucket", bucket, null] }, button("Delete the bucket", destroy, "danger")),
     ),
-    live(signal, 0, () => bucketCards(bucket, place)).element,
+    live(signal, 0, (refresh) => bucketCards(bucket, place, refresh)).element,
     content.element,
   );
 }

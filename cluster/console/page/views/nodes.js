@@ -1,4 +1,4 @@
-// Nodes by zone, their disks, and what is busy, and what moves or is being repaired.
+// Nodes by zone, their disks, what is busy, and what moves.
 
 import { call, isAdmin, operates } from "../lib/api.js";
 import { ask, confirm, copyable } from "../lib/dialog.js";
@@ -21,9 +21,8 @@ import {
   toast,
 } from "../lib/widgets.js";
 import { historyCharts } from "./history.js";
-
-/** @type {Record<number, string>} */
-const OWN_GROUPS = { 1: "system", 2: "kv", 3: "files" };
+import { repairCard } from "./repair.js";
+import { capacityOf, diskUse, memoryUse, processorUse } from "./resources.js";
 
 /**
  * All that is known of each node.
@@ -37,6 +36,7 @@ function joined({ status, members, groups, failed_disks }, happened) {
     lastSign: happened.findLast((it) => it.node === report.node && ["silent", "died", "returned"].includes(it.kind)),
     groups: groups[report.node],
     failedDisks: failed_disks[report.node] ?? 0,
+    capacity: capacityOf(report, status.files),
     server: status.files?.servers.find((it) => it.node === report.node),
   }));
 }
@@ -51,7 +51,10 @@ function state({ status, member, lastSign }) {
   const name = member?.state ?? "active";
   if (!status) {
     const trouble = lastSign?.kind === "died" ? "dead" : "no answer";
-    const since = lastSign && lastSign.kind !== "returned" && muted(` since ${moment(lastSign.time)}`);
+    const since =
+      lastSign &&
+      lastSign.kind !== "returned" &&
+      h("small", { class: "below wraps" }, ` since ${moment(lastSign.time)}`);
     return [badge("bad", name === "active" ? trouble : `${name}, ${trouble}`), since];
   }
   const left = member?.chunks_left ? `, ${count(member.chunks_left, "chunk")} left` : "";
@@ -59,57 +62,17 @@ function state({ status, member, lastSign }) {
 }
 
 /** @param {Known} node */
-function disk({ server, status, failedDisks }) {
-  if (failedDisks > 0) return badge("bad", `${count(failedDisks, "disk")} out of service`);
-  if (!server || !status) return muted("–");
-  const used = server.used_bytes + status.log_bytes + status.table_bytes;
-  const bar = meter(
-    used / (used + server.free_bytes),
-    "Share of its room that is used",
-    server.is_full ? "bad" : "info",
-  );
-  return h("span", { class: "measured" }, bar, muted(`${bytes(used)} used, ${bytes(server.free_bytes)} free`));
+function disk({ capacity, failedDisks }) {
+  return [diskUse(capacity), failedDisks > 0 && badge("bad", `${count(failedDisks, "disk")} out of service`)];
 }
 
 /** @param {Known} node */
 function verified({ server }) {
-  if (!server?.scrub.began) return muted("not yet");
+  if (!server?.alive) return muted("not known");
+  if (!server.scrub.began) return muted("not yet");
   const { runs, verified_bytes, began, damaged } = server.scrub;
   const text = runs ? `${bytes(verified_bytes)} of ${bytes(server.scrub.bytes)}` : moment(began);
   return [text, " ", damaged > 0 && badge("bad", `${whole(damaged)} damaged`)];
-}
-
-/**
- * @param {Usage} files
- * @param {Child[]} offered
- */
-export function repairs(files, ...offered) {
-  const {
-    chunks_under_replicated: short,
-    chunks_unavailable: lost,
-    missing_bytes,
-    copied_bytes_per_second: rate,
-  } = files;
-  const isCalm = short + lost + files.repairs_running + files.moves_running + files.uneven_bytes === 0;
-  const rest = missing_bytes > 0 && rate > 0 ? `, about ${duration(Math.ceil(missing_bytes / rate))}` : "";
-  const content = isCalm
-    ? empty(`Nothing to repair: each of ${count(files.chunks, "chunk")} has its replicas.`)
-    : facts([
-        ["Under-replicated", `${whole(short)} of ${count(files.chunks, "chunk")}`],
-        lost > 0 && ["Without a live replica", badge("bad", count(lost, "chunk"))],
-        [
-          "Being copied",
-          `${count(files.repairs_running, "replica")} for repair, ${whole(files.moves_running)} for balance, at ${bytes(rate)}/s`,
-        ],
-        [
-          "Still to copy",
-          short > 0 && missing_bytes === 0
-            ? "nothing can be, until another node has room for a replica"
-            : bytes(missing_bytes) + rest,
-        ],
-        files.uneven_bytes > 0 && ["To even out the disks", bytes(files.uneven_bytes)],
-      ]);
-  return card("Repair", content, offered);
 }
 
 /** @param {Redundancy} redundancy */
@@ -154,7 +117,7 @@ function busiestGroups({ groups }) {
     [
       ["Group", (it) => it.name],
       ["Leader", (it) => nodeLink(it.leader)],
-      ["Voters", (it) => it.voters.join(", "), "wide"],
+      ["Voters", (it) => it.voters.join(", ")],
       ["Writes/s", (it) => whole(it.writes_per_second), "number"],
     ],
     busiest,
@@ -182,9 +145,9 @@ function moves(placement) {
     [
       ["Group", (it) => it.name],
       ["To", (it) => nodeLink(it.to)],
-      ["Why", (it) => it.reason],
-      ["Waits for", (it) => it.waits_for],
-      ["Since", (it) => duration(it.elapsed_s), "number wide"],
+      ["Why", (it) => it.reason, "text"],
+      ["Waits for", (it) => it.waits_for, "text"],
+      ["For", (it) => duration(it.elapsed_s), "number"],
     ],
     placement.moves,
   );
@@ -197,7 +160,7 @@ function events(all) {
     [
       ["When", (it) => moment(it.time)],
       ["Event", (it) => badge(it.kind === "died" ? "bad" : it.kind === "silent" ? "warn" : "plain", it.kind)],
-      ["What", (it) => it.text],
+      ["What", (it) => it.text, "text"],
     ],
     all.slice(-EVENTS_SHOWN).reverse(),
   );
@@ -213,7 +176,7 @@ async function invite() {
     h("code", {}, "onefold start"),
     " on the new machine, in ",
     h("code", {}, "ONEFOLD_TOKEN"),
-    ". It is good once, for an hour.",
+    ". It works once, for an hour.",
   );
   await ask("Add a node", [copyable("Token", token), how], null);
 }
@@ -229,16 +192,17 @@ function nodeTable(nodes, placement) {
   const writes = new Map(placement?.nodes.map((it) => [it.node, whole(it.writes_per_second)]));
   return table(
     [
-      ["Node", (it) => nodeLink(it.node)],
+      ["Node", (it) => [nodeLink(it.node), h("small", { class: "below" }, it.address)]],
       ["State", state],
       ["Zone / rack", (it) => placeOf(it) || muted("–")],
-      ["Address", (it) => it.address, "wide"],
+      ["Processor", processorUse],
+      ["Memory", memoryUse],
       ["Disk", disk],
-      ["Replicas", (it) => (it.server?.alive ? whole(it.server.chunks) : muted("–")), "number wide"],
-      ["Leads", (it) => (it.groups ? `${it.groups.leads} of ${it.groups.holds}` : muted("–")), "number wide"],
-      ["Writes/s", (it) => (it.status && writes.get(it.node)) ?? muted("–"), "number wide"],
-      ["Up for", (it) => (it.status ? duration(it.status.uptime_s) : muted("–")), "number wide"],
-      ["Version", (it) => it.status?.version ?? muted("–"), "wide"],
+      ["Replicas", (it) => (it.server?.alive ? whole(it.server.chunks) : muted("–")), "number"],
+      ["Leads", (it) => (it.groups ? `${it.groups.leads} of ${it.groups.holds}` : muted("–")), "number"],
+      ["Writes/s", (it) => (it.status && writes.get(it.node)) ?? muted("–"), "number"],
+      ["Up for", (it) => (it.status ? duration(it.status.uptime_s) : muted("–")), "number"],
+      ["Version", (it) => it.status?.version ?? muted("–")],
     ],
     nodes,
   );
@@ -271,7 +235,11 @@ export function showNodes({ root, signal, me }) {
             : empty("All are active, and no disk is full or out of service."),
         ),
       health.status.files &&
-        repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
+        repairCard(
+          health.status.files,
+          health.waiting_chunks,
+          operates(me) && button("Verify all replicas", verify, "small"),
+        ),
       health.redundancy && storage(health.redundancy),
       placement && moves(placement),
       placement && busiestGroups(placement),
@@ -300,7 +268,7 @@ function upkeep({ node, member }, refresh) {
   const remove = () =>
     confirm(
       `Remove node ${node}?`,
-      "Its data goes to other nodes; then it leaves for good.",
+      "Its data goes to other nodes; then it leaves permanently.",
       "Remove",
       () => call("call/node.remove", { node, force: false }),
       String(node),
@@ -317,12 +285,12 @@ function diskTable(disks) {
   };
   return table(
     [
-      ["Folder", (it) => it.path],
+      ["Folder", (it) => it.path, "text"],
       ["State", (it) => badge(it.problem ? "bad" : it.state === "active" ? "good" : "warn", it.state)],
       ["Room", (it) => (it.size_bytes > 0 ? room(it) : it.problem ? sentence(it.problem) : muted("–")), "text"],
-      ["Replicas", (it) => whole(it.replicas), "number wide"],
-      ["Damaged", (it) => whole(it.replicas_damaged), "number wide"],
-      ["Errors", (it) => whole(it.errors_total), "number wide"],
+      ["Replicas", (it) => whole(it.replicas), "number"],
+      ["Damaged", (it) => whole(it.replicas_damaged), "number"],
+      ["Errors", (it) => whole(it.errors_total), "number"],
     ],
     disks,
     "It has none, and takes no chunks.",
@@ -349,20 +317,25 @@ export function showNode({ root, query, signal, me }) {
       ["Peer port", node.address],
       !!status && ["Client ports", `etcd ${status.etcd}, S3 ${status.s3}, HTTP ${status.http}`],
       !!status && ["Running", `version ${status.version}, for ${duration(status.uptime_s)}`],
+      !!status && ["Processor", processorUse(node)],
+      !!status && ["Memory", memoryUse(node)],
       ["Disk", disk(node)],
       !!status && [
         "Stored",
-        `${bytes(node.server?.used_bytes ?? 0)} chunks, ${bytes(status.log_bytes)} log, ${bytes(status.table_bytes)} table`,
+        [
+          !!node.server?.alive && `${bytes(node.server.used_bytes)} chunks, `,
+          `${bytes(status.log_bytes)} log, ${bytes(status.table_bytes)} table`,
+        ],
       ],
       ["Replicas verified", verified(node)],
     ]);
     const groups = table(
       [
-        ["Group", (it) => OWN_GROUPS[it.group] ?? health.status.keyspaces[it.group] ?? it.group],
+        ["Group", (it) => health.group_names[it.group] ?? it.group],
         ["Role", (it) => badge(it.role === "leader" ? "info" : it.role === "follower" ? "plain" : "warn", it.role)],
         ["Leader", (it) => (it.leader === null ? badge("bad", "none") : nodeLink(it.leader))],
-        ["Term", (it) => whole(it.term), "number wide"],
-        ["Committed", (it) => whole(it.commit), "number wide"],
+        ["Term", (it) => whole(it.term), "number"],
+        ["Committed", (it) => whole(it.commit), "number"],
         ["To apply", (it) => whole(Math.max(it.commit - it.applied, 0)), "number"],
       ],
       status?.groups ?? [],

@@ -5,7 +5,8 @@ import { fill, h } from "../lib/dom.js";
 import { bytes, count, duration, moment, whole } from "../lib/format.js";
 import { card, heading, icon, live, muted, sentence, table, tiles } from "../lib/widgets.js";
 import { historyCharts } from "./history.js";
-import { repairs } from "./nodes.js";
+import { needsRepair, repairCard } from "./repair.js";
+import { capacityTile } from "./resources.js";
 
 /** @typedef {Finding & { others: Finding[] }} Folded */
 
@@ -129,7 +130,7 @@ function deliveryList(deliveries) {
       ["Bucket", (delivery) => delivery.bucket],
       ["Backlog", (delivery) => whole(delivery.backlog), "number"],
       ["Lag", (delivery) => duration(delivery.lag_seconds), "number"],
-      ["Error", (delivery) => delivery.error ?? muted("–"), "wide"],
+      ["Error", (delivery) => delivery.error ?? muted("–"), "text"],
     ],
     deliveries.slice(0, DELIVERIES_SHOWN),
   );
@@ -137,14 +138,25 @@ function deliveryList(deliveries) {
   return card("Notifications", [list, rest]);
 }
 
+/**
+ * @param {NodeReport[]} nodes
+ * @param {Member[]} members
+ */
+function zonesThatAnswer(nodes, members) {
+  const zoneOf = new Map(members.map((member) => [member.node, member.location.zone]));
+  const zones = (/** @type {NodeReport[]} */ some) =>
+    new Set(some.map(({ node }) => zoneOf.get(node)).filter(Boolean)).size;
+  const all = zones(nodes);
+  if (all === 0) return "no zones are named";
+  const answering = zones(nodes.filter((node) => node.status));
+  return answering === all ? `in ${count(all, "zone")}` : `in ${answering} of ${count(all, "zone")}`;
+}
+
 /** @param {Place} place */
 export function showOverview({ root, signal }) {
   const state = live(signal, 3, async () => {
-    const { findings, status, members, mounts, deliveries } = await call("call/health", null, signal);
+    const { findings, status, members, mounts, deliveries, waiting_chunks } = await call("call/health", null, signal);
     const { files, nodes } = status;
-    const zones = new Set(members.filter((it) => it.state !== "removed").map((it) => it.location.zone));
-    const sum = (/** @type {(server: Server) => number} */ part) =>
-      files?.servers.reduce((all, it) => all + part(it), 0) ?? 0;
     const unknown = "no answer";
     return [
       verdict(folded(findings)),
@@ -152,25 +164,21 @@ export function showOverview({ root, signal }) {
         [
           "Nodes that answer",
           `${nodes.filter((it) => it.status).length} of ${nodes.length}`,
-          `in ${count(Math.max(zones.size, 1), "zone")}`,
+          zonesThatAnswer(nodes, members),
         ],
         [
           "Files",
           files ? whole(files.files) : "–",
           files ? `${bytes(files.file_bytes)} in ${count(files.buckets, "bucket")}` : unknown,
         ],
-        [
-          "Free on the disks",
-          files ? bytes(sum((it) => (it.alive ? it.free_bytes : 0))) : "–",
-          files ? `${bytes(sum((it) => it.used_bytes))} in replicas` : unknown,
-        ],
+        capacityTile(status),
         [
           "Under-replicated chunks",
           files ? whole(files.chunks_under_replicated) : "–",
           files ? `of ${whole(files.chunks)}` : unknown,
         ],
       ]),
-      files && files.repairs_running + files.moves_running + files.missing_bytes > 0 && repairs(files),
+      files && needsRepair(files) && repairCard(files, waiting_chunks),
       mounts.length > 0 && mountList(mounts),
       deliveries.length > 0 && deliveryList(deliveries),
     ];

@@ -43,7 +43,7 @@ function backupList({ count: all, newest }) {
         (backup) => [backup.name, backup.problem !== null && [" ", badge("bad", "unreadable"), " ", backup.problem]],
         "text",
       ],
-      ["Taken", ifWhole((backup) => moment(backup.taken)), "wide"],
+      ["Taken", ifWhole((backup) => moment(backup.taken))],
       ["Files", ifWhole((backup) => whole(backup.files)), "number"],
       ["Size", ifWhole((backup) => bytes(backup.bytes)), "number"],
       ["Added", ifWhole((backup) => bytes(backup.stored_bytes)), "number"],
@@ -69,7 +69,7 @@ function standby({ now, following, standbys, is_halted, promotion, problem }) {
   const followers = table(
     [
       ["Standby", (it) => it.cluster],
-      ["Has all up to", (it) => moment(it.holds), "wide"],
+      ["Has all up to", (it) => moment(it.holds)],
       ["Behind by", (it) => duration((now - it.holds) / 1000), "number"],
     ],
     standbys,

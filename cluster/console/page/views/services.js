@@ -49,11 +49,11 @@ export function showServices({ root, signal }) {
           ["Primary", (it) => `Node ${it.primary}`],
           ["Backup", backup],
           ["Lag", lag, "number"],
-          ["Kind", (service) => service.kind, "wide"],
-          ["Mode", (it) => it.mode, "wide"],
-          ["Port", (it) => it.port, "number wide"],
-          ["Memory", (it) => it.running && bytes(it.running.memory_bytes), "number wide"],
-          ["Connections", (it) => it.running && whole(it.running.connections), "number wide"],
+          ["Kind", (service) => service.kind],
+          ["Mode", (it) => it.mode],
+          ["Port", (it) => it.port, "number"],
+          ["Memory", (it) => it.running && bytes(it.running.memory_bytes), "number"],
+          ["Connections", (it) => it.running && whole(it.running.connections), "number"],
         ],
         await services(signal),
         ["No services here. ", h("code", {}, "onefold service deploy"), " starts one."],
@@ -70,9 +70,10 @@ export function showService({ root, query, signal }) {
     const service = (await services(signal)).find((it) => it.name === name);
     if (!service) return card(null, empty("There is no such service."));
     const { running, program, hosts = [], nodes_without_certificate: uncertified = [] } = service;
+    const [mayRestart] = program?.failure ? await may({ service: ["write", name] }) : [false];
     return [
       service.problem !== null && notice("warn", sentence(service.problem)),
-      !!program?.failure && ifMay({ service: ["write", name] }, button("Restart", restart)),
+      mayRestart && button("Restart", restart),
       uncertified.map((node) => notice("warn", `The certificate of node ${node} lacks one of its host names.`)),
       tiles([
         ["State", state(service), `in mode ${service.mode}`],
@@ -95,7 +96,7 @@ export function showService({ root, query, signal }) {
             "Now",
             `${bytes(running.memory_bytes)} of memory, ${count(running.connections, "connection")}, ${count(running.faults, "fault")}`,
           ],
-          !!program && service.kind === "events" && ["Waiting orders", whole(program.waiting_orders)],
+          !!program && service.kind === "events" && ["Waiting asynchronous writes", whole(program.waiting_orders)],
           !!program && service.kind !== "events" && ["Scratch files", bytes(program.scratch_bytes)],
           !!program && service.kind !== "events" && ["Open calls", whole(program.open_calls)],
           !!running?.snapshot && ["Last snapshot", moment(running.snapshot)],

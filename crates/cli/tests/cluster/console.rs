@@ -123,6 +123,7 @@ fn a_session_holds_at_every_node_until_it_ends_and_needs_no_majority() {
     stranger.with("if-none-match", page.header("etag")).get("/").is(304, "");
     stranger.get("/page/../Cargo.toml").is(404, "no such page");
     stranger.post("call/health", json!(null)).is(401, "sign in");
+    stranger.get("/api/ports").is(401, "sign in");
     stranger.post("session", key("nobody")).is(401, "wrong");
     stranger.post("session", json!({ "link": "9.x" })).is(401, "onefold console");
     stranger.post("session", json!([])).is(400, "not understood");
@@ -158,6 +159,15 @@ fn a_session_holds_at_every_node_until_it_ends_and_needs_no_majority() {
     cluster.wait_for("a chart", |_| {
         let chart = root.post("call/console.history", json!({ "seconds": 900 })).json();
         chart["points"][0]["used_bytes"].as_u64().is_some_and(|it| it > 0)
+    });
+
+    cluster.wait_for("each node's processor and memory", |_| {
+        let health = root.post("call/health", json!(null)).json();
+        let nodes = health["status"]["nodes"].as_array().expect("nodes");
+        nodes.iter().all(|node| {
+            node["processor"]["cores"].as_u64() > Some(0)
+                && node["memory"]["budget_bytes"].as_u64() > Some(0)
+        })
     });
 
     cluster.act("kill", 2);
@@ -218,6 +228,19 @@ fn users_get_what_their_commands_would_and_their_files_run_nowhere() {
     ann.post("call/mapreduce.timeline", json!(1)).is(403, "has no job");
     ann.post("call/mapreduce.describe", json!(1)).is(403, "has no job");
     ann.post("call/user.remove", json!("ann")).is(403, "role member");
+    let quota = json!({ "files": 7, "bytes": null });
+    ann.post("call/files.set_quota", json!(["ann-data", quota])).is(400, "role member");
+    assert_eq!(
+        ann.post("call/files.bucket", json!("ann-data")).json()["quota"]["files"],
+        json!(null)
+    );
+    root.post("call/files.set_quota", json!(["ann-data", quota])).ok();
+    assert_eq!(ann.post("call/files.bucket", json!("ann-data")).json()["quota"], quota);
+    root.post("call/files.set_quota", json!(["absent", quota])).is(404, "no bucket");
+    root.post("call/files.set_quota", json!(["other", { "files": -1 }])).is(400, "not understood");
+    let ports = files.get("/api/ports").json();
+    assert_eq!(ports["s3"]["address"], cluster.nodes[0].s3);
+    assert_eq!(ports["s3"]["issuer"], json!(null));
     let seen = ann.post("kv/get", json!({ "keyspace": "default", "key": "YQ==" })).json();
     let put = json!({ "keyspace": "default", "key": "YQ==", "value": "Mg==", "revision": seen["revision"] });
     ann.post("kv/put", put.clone()).is(403, "");
@@ -254,4 +277,23 @@ fn users_get_what_their_commands_would_and_their_files_run_nowhere() {
     for ended in [&ann, &less, &files] {
         ended.get("/api/session").is(401, "has ended");
     }
+}
+
+#[test]
+fn a_job_that_has_failed_has_no_running_tasks() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let cluster = LocalCluster::start(folder.path(), 1);
+    let input = folder.path().join("input");
+    std::fs::write(&input, "slow\nbad\n").expect("a file");
+    cluster.must(&["fs", "mkdir", "/texts"]);
+    cluster.must(&["fs", "put", input.to_str().expect("a name"), "/texts/in"]);
+    let mut job =
+        Vec::from_iter("mr run --lines-per-map 1 --input /texts/in --output /texts/out".split(' '));
+    job.extend(["--mapper", "if grep -q slow; then sleep 20; fi; exit 3"]);
+    assert!(!cluster.run(&job).status.success());
+
+    let root = Browser::new(&cluster).signed_in(key("onefold"));
+    let state = root.post("call/mapreduce.status", json!(1)).json();
+    assert_eq!(state["summary"]["phase"], "Failed");
+    assert_eq!(state["summary"]["maps"]["running"], 0);
 }

@@ -22,6 +22,7 @@ fn a_link_signs_its_maker_in_and_what_is_done_is_audited() {
            onefold --login ann console >link; grep "^https://$HTTP1/#link=" link; touch proof
            api session -d "{\"link\": \"$(cut -d= -f2 link)\"}" -D head >made; mv made proof; grep Secure head
            api session | grep '"role":"member"'; api 's3?bucket=ann-data' -X PUT
+           api ports | grep '"issuer":"cluster","needs_client_certificate":true'
            api call/keyspace.create -d '{"name": "ann-keys", "limits": {}}'"#,
     ));
     site.refuses(&shell("api call/node.scrub_files -d null"), "role member does not allow");
