@@ -21,6 +21,8 @@ package onefold:service@1.0.0 {
   interface host {
     enum state { open, left, stopped }
     request-state: func() -> state;
+    set-background-task: func(number: u32);
+    failed-background-task: func() -> u32;
   }
 }`;
 

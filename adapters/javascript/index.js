@@ -6,6 +6,8 @@ import { requestState } from "onefold:service/host@1.0.0";
 import { getEnvironment } from "wasi:cli/environment@0.2.12";
 import { getDirectories } from "wasi:filesystem/preopens@0.2.12";
 import { Fields, OutgoingBody, OutgoingResponse, ResponseOutparam } from "wasi:http/types@0.2.12";
+import "./forms.js";
+import { report } from "./report.js";
 import { endRequest, watch } from "./timers.js";
 
 /** @import { IncomingRequest, InputStream, OutputStream } from "wasi:http/types@0.2.12" */
@@ -90,12 +92,20 @@ function toRequest(incoming, stream) {
   const host = incoming.authority() ?? "localhost";
   const fields = incoming.headers();
   const headers = new Headers([["host", host]]);
-  for (const [name, value] of fields.entries()) headers.append(name, String.fromCharCode(...value));
+  const cookies = [];
+  for (const [name, bytes] of fields.entries()) {
+    const value = String.fromCharCode(...bytes);
+    if (name === "cookie") cookies.push(value);
+    else headers.append(name, value);
+  }
+  if (cookies.length > 0) headers.set("cookie", cookies.join("; "));
   drop(fields);
   const body = method === "GET" || method === "HEAD" ? null : readable(stream);
   const { origin } = new URL(`${scheme}://${host}`);
   const url = `${origin}${incoming.pathWithQuery() ?? "/"}`;
-  return new Request(url, { method, headers, body });
+  // The engine's Request drops `host`.
+  const request = new Request(url, { method, headers, body });
+  return Object.defineProperty(request, "headers", { value: headers });
 }
 
 /** @param {Response} response */
@@ -185,11 +195,6 @@ async function settle(pending) {
   });
   await Promise.race([Promise.all(pending), stopped]);
   endWatch();
-}
-
-/** @param {unknown} error */
-function report(error) {
-  console.error(error instanceof Error ? `${error}\n${error.stack}` : error);
 }
 
 /**

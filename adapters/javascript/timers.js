@@ -1,9 +1,10 @@
-// Timers that end with a request which the node has stopped.
+// Timers whose failure costs at most one request.
 //
-// When a request fails in the middle of its answer, the node resumes it where it last waited. That
-// is mostly at a timer, whose function would fail again.
+// After a fault the node goes back to an earlier state, in which the timer that has failed is due
+// again. So a stopped request loses its timers, and the node names any other timer that has failed.
 
-import { requestState } from "onefold:service/host@1.0.0";
+import { failedBackgroundTask, requestState, setBackgroundTask } from "onefold:service/host@1.0.0";
+import { report } from "./report.js";
 
 const { setTimeout, setInterval, clearTimeout } = globalThis;
 
@@ -16,6 +17,20 @@ const WATCH_MS = 1000;
  */
 const own = new Set();
 
+/** @param {number} timer */
+function mayFire(timer) {
+  if (own.has(timer)) {
+    setBackgroundTask(0);
+    return requestState() !== "stopped";
+  }
+  // The engine counts timers from 0, which the node takes for no task.
+  if (failedBackgroundTask() === timer + 1) return false;
+  setBackgroundTask(timer + 1);
+  // The promises that the timer settles go on before this one fires.
+  setTimeout(() => setBackgroundTask(0), 0);
+  return true;
+}
+
 /**
  * @param {typeof setTimeout} set
  * @returns {any}
@@ -23,9 +38,13 @@ const own = new Set();
 function stoppable(set) {
   return (/** @type {Function} */ work, ms = 0, /** @type {unknown[]} */ ...values) => {
     const timer = set(() => {
-      if (own.has(timer) && requestState() === "stopped") return;
+      if (!mayFire(timer)) return clearTimeout(timer);
       if (set === setTimeout) own.delete(timer);
-      work(...values);
+      try {
+        work(...values);
+      } catch (error) {
+        report(error);
+      }
     }, ms);
     own.add(timer);
     return timer;
@@ -46,4 +65,5 @@ export function watch(look) {
 export function endRequest() {
   if (requestState() === "stopped") own.forEach((timer) => clearTimeout(timer));
   own.clear();
+  setBackgroundTask(0);
 }

@@ -2,6 +2,8 @@
 
 declare module "onefold:service/host@1.0.0" {
   export function requestState(): "open" | "left" | "stopped";
+  export function setBackgroundTask(number: number): void;
+  export function failedBackgroundTask(): number;
 }
 
 declare module "wasi:cli/environment@0.2.12" {

@@ -17,6 +17,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
+from urllib.parse import unquote
 
 PROGRAM = os.environ["ONEFOLD"]
 BASE_PORT = int(os.environ.get("BASE_PORT", "23000"))
@@ -133,6 +134,16 @@ class AnyFramework(Deployed):
 
 
 class EventLoop(AnyFramework):
+    def test_background_work_that_never_ends_costs_one_request(self):
+        self.service("set", "--compute-seconds=1")
+        self.addCleanup(self.service, "set", "--compute-seconds=30")
+        before = int(self.get("/count"))
+        self.get("/later")
+        with self.open("/wait") as hit:
+            self.assertEqual(hit.status, 500)
+        self.assertEqual(int(self.get("/wait")), before + 1)
+        self.assertIn("background task", self.service("logs"))
+
     def test_a_silent_stream_learns_that_its_client_has_left(self):
         faults = self.status()["running"]["faults"]
         with self.open("/quiet") as quiet:
@@ -150,6 +161,16 @@ class Hono(EventLoop, unittest.TestCase):
 
     def test_a_body_is_passed_on(self):
         self.assertEqual(self.get("/pipe", method="POST", body="abc"), b"abc")
+
+    def test_a_file_in_a_form_arrives_as_it_was_sent(self):
+        content = random.Random(1).randbytes(300_000) + b"\r\n--edg\r\n"
+        part = '--edge\r\nContent-Disposition: form-data; name="{}"{}\r\n\r\n'.format
+        file = part("file", '; filename="ä;%22.png"\r\nContent-Type: image/png')
+        body = f"{part('note', '')}grün\r\n{file}".encode() + content + b"\r\n--edge--\r\n"
+        headers = {"content-type": "multipart/form-data; boundary=edge", "host": "shop"}
+        with self.open("/form", "POST", body, headers) as echoed:
+            self.assertTrue(echoed.read() == content)
+            self.assertEqual(unquote(echoed.getheader("about")), 'grün,ä;".png,image/png,shop')
 
     def test_a_middleware_clones_the_response(self):
         with self.open("/tagged") as tagged:

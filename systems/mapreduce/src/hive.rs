@@ -1,11 +1,12 @@
 //! Hive's conventions for tables: fields of a line with tabs between them, and folders named `column=value`.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use jiff::tz::TimeZone;
 use percent_encoding::percent_decode_str;
+use serde::{Deserialize, Serialize};
 
 use crate::api::{Load, position_of};
 
@@ -87,14 +88,35 @@ fn append_escaped(text: &str, out: &mut String) {
     }
 }
 
+/// The partition columns of a load that are numbers. A folder does not tell, and as text `1.1` is not `1.10`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct NumericColumns(pub(crate) BTreeSet<String>);
+
+impl NumericColumns {
+    /// The job's temporary file that has them, as JSON. A task of release 0.4.0 writes none.
+    pub(crate) const FILE: &str = "numeric-partitions";
+    pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
+
+    pub(crate) fn decode(file: &[u8]) -> Self {
+        serde_json::from_slice(file).unwrap_or_default()
+    }
+}
+
 /// The folders within one folder of a table, by what their names mean. Programs differ in what they escape.
-#[derive(Debug, Default)]
-pub(crate) struct Spellings(BTreeMap<(Vec<u8>, Vec<u8>), Vec<String>>);
+#[derive(Debug)]
+pub(crate) struct Spellings {
+    numeric: NumericColumns,
+    names: BTreeMap<(Vec<u8>, Vec<u8>), Vec<String>>,
+}
 
 impl Spellings {
+    pub(crate) fn new(numeric: NumericColumns) -> Self {
+        Self { numeric, names: BTreeMap::new() }
+    }
+
     pub(crate) fn add(&mut self, name: &str) {
-        if let Some(meaning) = meaning(name) {
-            let names = self.0.entry(meaning).or_default();
+        if let Some(meaning) = meaning(name, &self.numeric) {
+            let names = self.names.entry(meaning).or_default();
             names.push(name.to_owned());
             names.sort_unstable();
         }
@@ -105,7 +127,7 @@ impl Spellings {
     /// # Errors
     /// There are several, and the load would replace only one of them.
     pub(crate) fn find(&self, name: &str, load: Load) -> Result<Option<&str>, String> {
-        let names = meaning(name).and_then(|meaning| self.0.get(&meaning));
+        let names = meaning(name, &self.numeric).and_then(|meaning| self.names.get(&meaning));
         match names.map_or(&[][..], Vec::as_slice) {
             [first, second, ..] if load == Load::OverwritePartitions => Err(format!(
                 "the table has one partition in the two folders {first:?} and {second:?}; move the files of one into \
@@ -117,12 +139,28 @@ impl Spellings {
 }
 
 /// The column and the value.
-fn meaning(folder: &str) -> Option<(Vec<u8>, Vec<u8>)> {
+fn meaning(folder: &str, numeric: &NumericColumns) -> Option<(Vec<u8>, Vec<u8>)> {
     let (column, value) = folder.split_once('=')?;
     let value = if value == NULL_FOLDER { "" } else { value };
     let value = Vec::from_iter(percent_decode_str(value));
-    let usual = str::from_utf8(&value).ok().and_then(usual_spelling);
+    let is_number = numeric.0.contains(percent_decode_str(column).decode_utf8_lossy().as_ref());
+    let spelling = if is_number { plain_number } else { usual_spelling };
+    let usual = str::from_utf8(&value).ok().and_then(spelling);
     Some((percent_decode_str(column).collect(), usual.map_or(value, String::into_bytes)))
+}
+
+/// A number without an exponent and without needless zeros. Only one with an exponent is rounded.
+fn plain_number(value: &str) -> Option<String> {
+    let number: f64 = value.parse().ok()?;
+    if value.contains(char::is_alphabetic) {
+        return Some(number.to_string());
+    }
+    let digits = value.trim_start_matches(['+', '-']);
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let sign = if number < 0.0 { "-" } else { "" };
+    let whole = whole.trim_start_matches('0');
+    let plain = format!("{sign}{whole:0>1}.{}", fraction.trim_end_matches('0'));
+    Some(plain.trim_end_matches('.').to_owned())
 }
 
 /// One spelling for a timestamp, a time of day, or a number with an exponent. A folder does not tell its type, so forms such as
@@ -179,9 +217,24 @@ impl FolderColumn {
 mod tests {
     use super::*;
 
+    fn are_equal(column: &str, one: &str, other: &str) -> bool {
+        let numeric = NumericColumns(["n".to_owned()].into());
+        meaning(&format!("{column}={one}"), &numeric)
+            == meaning(&format!("{column}={other}"), &numeric)
+    }
+
+    #[test]
+    fn a_numeric_partition_is_its_number() {
+        for (one, other) in [("01", "1"), ("1.0", "1"), ("-0.50", "-5e-1"), ("inf", "Infinity")] {
+            assert!(are_equal("n", one, other), "{one}");
+        }
+        assert!(!are_equal("n", "10", "1") && !are_equal("n", "-1", "1"));
+        assert!(!are_equal("n", "9007199254740993", "9007199254740992"));
+    }
+
     #[test]
     fn a_partition_is_its_value_in_the_spelling_of_any_writer() {
-        let equal = |one, other| meaning(&format!("c={one}")) == meaning(&format!("c={other}"));
+        let equal = |one, other| are_equal("c", one, other);
         for other in
             ["2026-03-01 09:30:00", "2026-03-01T10:30:00.000+01:00", "2026-03-01%2009:30:00%2B00"]
         {

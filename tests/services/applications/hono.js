@@ -42,6 +42,24 @@ app.get("/quiet", (c) =>
     while (!out.aborted) await out.sleep(50);
   }),
 );
+app.post("/form", async (c) => {
+  const { note, file } = await c.req.parseBody();
+  const about = encodeURIComponent([note, file.name, file.type, c.req.header("host")].join());
+  return c.body(await file.arrayBuffer(), 200, { about });
+});
+app.get("/later", (c) => {
+  setTimeout(() => {
+    throw new Error("on purpose");
+  }, 20);
+  setTimeout(() => {
+    for (;;);
+  }, 40);
+  return c.text("planned");
+});
+app.get("/wait", async (c) => {
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  return c.text(String(++count));
+});
 app.get("/fail", () => {
   throw new Error("on purpose");
 });

@@ -3,17 +3,37 @@
 use std::time::Duration;
 
 use onefold_pair::process::ProcessStatus;
-use onefold_pair::{Fault, Number};
+use onefold_pair::{Fault, INTERRUPTED, Number};
 
 use super::WasiProcess;
 use super::schedule::{Phase, Schedule};
 use crate::limits::{HANDLER_GRACE_MS, TRAP_RETRY_MS, TRAPS_MAX};
 use crate::wasi::Peer;
 
+/// What the reason of a fault in background work begins with, before its number. Replicas learn only the reason.
+const BACKGROUND_TASK: &str = "background task ";
+
 impl WasiProcess {
+    /// Names the background task in which a fault has happened, if it was one.
+    pub(super) fn attribute(&self, fault: Fault) -> Fault {
+        let version2 = self.guest.system().outside.version2.as_ref();
+        let running = version2.map_or(0, |version2| version2.background.running);
+        if running == 0 || fault.0 == INTERRUPTED {
+            return fault;
+        }
+        Fault::new(format_args!("{BACKGROUND_TASK}{running} has failed, and is dropped: {fault}"))
+    }
+
     /// Draws the consequences of a trap, in the state before the program ran. A request that can be undone has been.
     pub(super) fn blame(&mut self, reason: &str, time_ms: u64) -> Result<(), Fault> {
         let system = self.guest.system_mut();
+        if let Some(version2) = &mut system.outside.version2 {
+            let named =
+                reason.strip_prefix(BACKGROUND_TASK).and_then(|rest| rest.split(' ').next());
+            let failed = named.and_then(|number| number.parse().ok());
+            version2.background.failed = failed.unwrap_or(version2.background.failed);
+            version2.background.running = 0;
+        }
         match self.schedule.phase {
             Phase::Idle => {
                 if let Some(request) = system.next_client() {

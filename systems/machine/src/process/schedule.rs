@@ -101,7 +101,7 @@ impl WasiProcess {
         let used =
             if is_its_turn && is_due { self.run_timed(context.time_ms, timing) } else { Ok(0) };
         self.guest.system_mut().end_step(outputs);
-        used
+        used.map_err(|fault| self.attribute(fault))
     }
 
     pub(super) fn take(&mut self, input: &Input, context: StepContext) {

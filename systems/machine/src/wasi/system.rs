@@ -82,6 +82,15 @@ pub(crate) struct Version2 {
     pub(super) answer: AnswerProgress,
     /// The connections from which the program has read since it last wrote to them.
     unanswered: BTreeSet<Number>,
+    pub(crate) background: Background,
+}
+
+/// Work that earlier requests have left behind, by the numbers that the handler gives it. 0 is none.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Background {
+    pub(crate) running: u32,
+    /// Undoing a request brings this one back, so the handler has to drop it.
+    pub(crate) failed: u32,
 }
 
 /// How far the answer to a handler's present request is.

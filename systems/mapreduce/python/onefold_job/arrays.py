@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Sequence
 from typing import Any
 
@@ -108,6 +109,8 @@ def _nested(about: dict[str, Any], stored: pa.Array) -> pa.Array:
 def widened(array: pa.ChunkedArray, about: dict[str, Any]) -> pa.ChunkedArray:
     """A column of one file with the type that the job has planned for all, if that is only wider."""
     own = array.type
+    if pa.types.is_struct(own) and about["type"] == "struct":
+        return _widened_struct(array, about["parts"])
     planned = _finer(own, about) if pa.types.is_temporal(own) else type_of(about)
     if planned is None or planned == own:
         return array
@@ -125,6 +128,20 @@ def widened(array: pa.ChunkedArray, about: dict[str, Any]) -> pa.ChunkedArray:
     except pa.ArrowInvalid:
         # The plan has seen only a sample of the files.
         return array
+
+
+def _widened_struct(array: pa.ChunkedArray, parts: list[dict[str, Any]]) -> pa.ChunkedArray:
+    """With its fields in the planned order, if it has just those."""
+    own = dict(zip((field.name for field in array.type), array.flatten()))
+    names = [part["name"] for part in parts]
+    if sorted(field.name for field in array.type) != sorted(names):
+        return array
+    members = [widened(own[part["name"]], part) for part in parts]
+    if list(own) == names and all(map(operator.is_, members, own.values())):
+        return array
+    children = [member.combine_chunks() for member in members]
+    is_null = array.is_null().combine_chunks()
+    return pa.chunked_array([pa.StructArray.from_arrays(children, names, mask=is_null)])
 
 
 def _finer(own: pa.DataType, about: dict[str, Any]) -> pa.DataType | None:

@@ -42,9 +42,7 @@ def encode(key: object) -> bytes:
     if isinstance(key, time):
         return b"c" + encode(datetime.combine(date(1970, 1, 1), key))
     if isinstance(key, timedelta):
-        # pandas has nanoseconds.
-        nanoseconds = getattr(key, "nanoseconds", 0)
-        return b"e" + _microseconds(key // MICROSECOND * 1000 + nanoseconds)
+        return b"e" + _microseconds(nanoseconds_of(key))
     if "numpy" in sys.modules and isinstance(key, sys.modules["numpy"].generic):
         return _of_numpy(key)
     if isinstance(key, numbers.Integral):
@@ -55,6 +53,11 @@ def encode(key: object) -> bytes:
         f"the {type(key).__name__} {shown(key)} cannot be a key; take a string, bytes, a number,"
         " a date or time, a UUID, None, or a tuple of these"
     )
+
+
+def nanoseconds_of(duration: timedelta) -> int:
+    """Only the durations of pandas have any beyond their microseconds."""
+    return duration // MICROSECOND * 1000 + int(getattr(duration, "nanoseconds", 0))
 
 
 def is_unambiguous(key: object) -> bool:

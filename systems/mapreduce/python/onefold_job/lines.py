@@ -16,12 +16,17 @@ from .errors import JobError, shown
 
 ESCAPES = str.maketrans({"\\": r"\\", "\t": r"\t", "\n": r"\n", "\r": r"\r"})
 NOT_FINITE = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
+NULLS_OF_PANDAS = {"NaTType", "NAType"}
 FLOAT = struct.Struct("f")
 MISTAKES: dict[str, type] = {"string": bytes, "binary": str}
 
 
 def plain(value: Any) -> Any:
     """What stands for a value that JSON has no type for."""
+    if type(value).__name__ in NULLS_OF_PANDAS:
+        return None
+    if _is_numpy_time(value):
+        return _of_numpy_time(value)
     if isinstance(value, (date, time)):
         return value.isoformat()
     if isinstance(value, timedelta):
@@ -42,11 +47,31 @@ def plain(value: Any) -> Any:
     )
 
 
-def _duration(value: timedelta) -> str:
+def _is_numpy_time(value: Any) -> bool:
+    return type(value).__module__ == "numpy" and value.dtype.kind in "Mm"
+
+
+def _of_numpy_time(value: Any) -> Any:
+    """NumPy gives nanoseconds as an int, since no type of Python holds them."""
+    if value.ndim:
+        return list(value)
+    item = value.item()
+    if not isinstance(item, int):
+        return item
+    coarse = value.astype(f"{value.dtype.kind}8[us]")
+    if coarse == value:
+        return coarse.item()
+    if value.dtype.kind == "M":
+        return str(value)
+    whole, rest = divmod(abs(int(value.astype("m8[ns]").item())), 1000)
+    return "-" * (item < 0) + _duration(timedelta(microseconds=whole), rest)
+
+
+def _duration(value: timedelta, more_nanoseconds: int = 0) -> str:
     """ISO 8601, in the form that a column of the type `interval` has."""
     sign = "-" if value < timedelta(0) else ""
     length = abs(value)
-    nanoseconds = length.microseconds * 1000 + getattr(length, "nanoseconds", 0)
+    nanoseconds = length.microseconds * 1000 + getattr(length, "nanoseconds", more_nanoseconds)
     seconds = f"{length.seconds}.{nanoseconds:09}".rstrip("0").rstrip(".")
     return f"{sign}P0M{length.days}DT{seconds}S"
 
@@ -105,7 +130,7 @@ def _typed_document(value: Any) -> str:
     if isinstance(value, Decimal) and value.is_finite():
         return f"{value:f}"
     if isinstance(value, datetime):
-        return to_json(value.isoformat().replace("+00:00", "Z"))
+        return to_json(value).replace("+00:00", "Z")
     return to_json(value)
 
 
@@ -128,7 +153,7 @@ def text(value: Any) -> str | None:
     if isinstance(value, float):
         digits = repr(float(value))
         return NOT_FINITE.get(digits, digits)
-    if isinstance(value, numbers.Integral):
+    if isinstance(value, numbers.Integral) and not _is_numpy_time(value):
         return str(int(value))
     return text(plain(value))
 

@@ -13,7 +13,7 @@ import pyarrow.parquet as pq
 from . import lines, pipe
 from .errors import JobError
 from .selection import Selection
-from .tables import SchemaCheck, documents
+from .tables import SchemaCheck, announce, documents
 
 TABLE_BYTES = 32 << 20
 BATCH_ROWS = 4096
@@ -197,7 +197,7 @@ class Writer:
                 without_rows = table
                 continue
             if not self.rows:
-                self._node.send(pipe.SCHEMA, check.schema.encode())
+                announce(self._node, table)
             self.rows += table.num_rows
             # Without metadata and "not null", in which batches may differ.
             table = pa.table(table.columns, names=table.column_names)

@@ -7,6 +7,7 @@ import fcntl
 import io
 import json
 import os
+import select
 import struct
 import sys
 import threading
@@ -26,6 +27,7 @@ OUTPUT = b"O"
 READ = b"A"
 NEXT_FILE = b"N"
 SCHEMA = b"S"
+NUMBERS = b"M"
 BEGIN_FILE = b"B"
 WRITE = b"W"
 NO_ROWS = b"Y"
@@ -85,6 +87,12 @@ class Pipe:
             self._target.write(HEADER.pack(kind, len(payload)))
             self._target.write(payload)
             self._target.flush()
+
+    def is_gone(self) -> bool:
+        """Whether nobody reads any more what is sent."""
+        watched = select.poll()
+        watched.register(self._target, select.POLLERR)
+        return bool(watched.poll(0))
 
     def send_json(self, kind: bytes, value: object) -> None:
         self.send(kind, json.dumps(value).encode())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import sys
 import zlib
 from collections.abc import Iterable, Iterator
 from itertools import chain, groupby
@@ -51,6 +52,11 @@ def encoder(step: Step, reducers: int) -> Callable[[Any], bytes]:
 def _partition(step: Step, key: Any, reducers: int) -> int:
     if step.partitioner is None:
         return zlib.crc32(keys.encode(key)) % reducers
+    if sys.version_info < (3, 12) and _hashes_none(step.partitioner, key):
+        raise JobError(
+            f"partitioner calls hash, which differs between tasks for the key {shown(key)};"
+            " take zlib.crc32(repr(key).encode())"
+        )
     chosen = step.partitioner(key, reducers)
     if not hasattr(chosen, "__index__") or not 0 <= chosen < reducers:
         raise JobError(
@@ -58,6 +64,13 @@ def _partition(step: Step, key: Any, reducers: int) -> int:
             f" from 0 to {reducers - 1}"
         )
     return operator.index(chosen)
+
+
+def _hashes_none(partitioner: Any, key: Any) -> bool:
+    """Older releases of Python hash None by its address."""
+    code = getattr(partitioner, "__code__", None)
+    has_none = key is None or (isinstance(key, tuple) and None in key)
+    return has_none and code is not None and "hash" in code.co_names
 
 
 def reduce_in_order(reduce: Reducer, records: Iterable[tuple[bytes, bytes]]) -> Iterator[Any]:

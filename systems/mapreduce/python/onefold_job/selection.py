@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Any
 
 import pyarrow as pa
@@ -26,7 +28,7 @@ class Selection:
         wanted: str | None,
         planned: dict[str, Any],
     ) -> None:
-        stored = _distinct(schema.names)
+        stored = distinct(schema.names)
         self._planned = planned
         self._types = dict(zip(stored, schema.types))
         self._folders = {name: value for name, value in folders if _find(name, stored) is None}
@@ -46,6 +48,9 @@ class Selection:
         own, usual = frozenset(map(_folded, names)), frozenset(map(_folded, planned))
         is_unusual = not wanted and own - usual and usual - own
         position.unusual_columns = own if is_unusual else frozenset()
+        for name in used:
+            if planned.get(name, {}).get("type") == "interval":
+                _warn_of_interval(name)
 
     def _route(self, wanted: str, names: list[str]) -> Route:
         numbered = {str(number): name for number, name in enumerate(names, 1)}
@@ -75,6 +80,15 @@ class Selection:
             columns.append(column)
         schema = pa.schema(fields, decoded.schema.metadata)
         return _as_planned(pa.Table.from_arrays(columns, schema=schema), self._planned)
+
+
+@lru_cache
+def _warn_of_interval(name: str) -> None:
+    print(
+        f"warning: pyarrow reads the INTERVAL {name} as 12 bytes, and would write it as binary;"
+        " `convert` and `map` keep it",
+        file=sys.stderr,
+    )
 
 
 def check_for_reduce(table: pa.Table) -> None:
@@ -120,19 +134,19 @@ def _as_planned(table: pa.Table, planned: dict[str, Any]) -> pa.Table:
     return table
 
 
-def _distinct(names: Sequence[str]) -> list[str]:
+def distinct(names: Sequence[str]) -> list[str]:
     """A name that comes again gets a number, as it does where the node reads."""
     given = set(names)
     repeats: Counter[str] = Counter()
-    distinct = []
+    numbered = []
     for name in names:
         own = name
         while name in repeats and own in given:
             repeats[name] += 1
             own = f"{name}_{repeats[name]}"
         repeats.setdefault(name, 0)
-        distinct.append(own)
-    return distinct
+        numbered.append(own)
+    return numbered
 
 
 def _find(wanted: str, names: list[str]) -> str | None:

@@ -94,6 +94,10 @@ def steps_of(module: ModuleType, has_inputs: bool) -> list[Step]:
     elif hooks := hooks_of(module):
         unused = ", ".join(f"`{name}`" for name in hooks)
         raise JobError(f"{unused} would never run; give that to one of the steps, or remove it")
+    else:
+        for name in FUNCTIONS:
+            if is_unused_function(module, name):
+                print(f"warning: no step has `{name}`, so it never runs", file=sys.stderr)
     is_list = isinstance(steps, (list, tuple)) and all(isinstance(step, Step) for step in steps)
     if not is_list or not 1 <= len(steps) <= STEPS_MAX:
         raise JobError(f"`steps` must be a list of 1 to {STEPS_MAX} onefold_job.Step")

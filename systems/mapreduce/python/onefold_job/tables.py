@@ -8,11 +8,15 @@ from typing import Any, Callable
 
 import pyarrow as pa
 
+from . import pipe
 from .arrays import type_of
 from .errors import JobError, shown
+from .keys import nanoseconds_of
 from .lines import shortest_float
-from .selection import check_for_reduce
+from .selection import check_for_reduce, distinct
 from .shuffle import results_of
+
+UNIT_NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 
 
 def from_records(records: list[Any], expected: Sequence[dict[str, Any]]) -> pa.Table:
@@ -42,7 +46,7 @@ def results(returned: Any, wants_pairs: bool) -> Iterator[Any]:
                 raise JobError(f"{shown(result)} is not a table; return one, or define reduce")
             yield result
             continue
-        table = as_table(result)
+        table = as_table(result, index_is_key=wants_pairs)
         if not wants_pairs:
             yield table
             continue
@@ -64,14 +68,32 @@ def _is_table(value: object) -> bool:
     return isinstance(value, (pa.Table, pa.RecordBatch)) or hasattr(value, "__arrow_c_stream__")
 
 
-def as_table(value: Any) -> pa.Table:
+def as_table(value: Any, index_is_key: bool = False) -> pa.Table:
+    """A name that comes again, as after a join, gets a number."""
     if isinstance(value, pa.Table):
-        return value
-    if type(value).__module__.startswith("pandas"):
-        # A filter leaves an index without a name, which would be a column of only some batches.
-        return pa.Table.from_pandas(value, preserve_index=any(value.index.names))
-    # The stream of Polars has views of strings, which not every pyarrow can write.
-    return value.to_arrow() if hasattr(type(value), "to_arrow") else pa.table(value)
+        table = value
+    elif type(value).__module__.startswith("pandas"):
+        table = _of_pandas(value, index_is_key)
+    elif hasattr(type(value), "to_arrow"):
+        # The stream of Polars has views of strings, which not every pyarrow can write.
+        table = value.to_arrow()
+    else:
+        table = pa.table(value)
+    names = distinct(table.column_names)
+    return table if names == table.column_names else table.rename_columns(names)
+
+
+def _of_pandas(frame: Any, index_is_key: bool) -> pa.Table:
+    """The index becomes the last columns, or for reduce the first."""
+    if hasattr(frame, "to_frame"):
+        frame = frame.to_frame()
+    # A filter leaves row numbers as an index, which would be a column of only some batches.
+    has_labels = any(frame.index.names) or frame.index.dtype.kind not in "iu"
+    table = pa.Table.from_pandas(frame, preserve_index=has_labels)
+    if not (has_labels and index_is_key):
+        return table
+    places = range(table.num_columns)
+    return table.select([*places[len(frame.columns) :], *places[: len(frame.columns)]])
 
 
 def documents(table: pa.Table) -> Iterator[dict[str, Any]]:
@@ -92,6 +114,8 @@ def _speller_of_value(kind: pa.DataType) -> Callable[[Any], Any] | None:
         return shortest_float
     if getattr(kind, "extension_name", "") == "arrow.json":
         return json.loads
+    if pa.types.is_duration(kind):
+        return lambda value: nanoseconds_of(value) // UNIT_NANOSECONDS[kind.unit]
     if pa.types.is_map(kind):
         item = _speller(kind.item_type) or (lambda value: value)
         return lambda pairs: {key: item(value) for key, value in pairs}
@@ -104,6 +128,18 @@ def _speller_of_value(kind: pa.DataType) -> Callable[[Any], Any] | None:
     return inner and (lambda items: list(map(inner, items)))
 
 
+def announce(node: pipe.Pipe, table: pa.Table) -> None:
+    """Tells the node the columns of a task's first table with rows."""
+    node.send(pipe.SCHEMA, _schema_of(table).encode())
+    tests = pa.types.is_integer, pa.types.is_floating, pa.types.is_decimal
+    numbers = [field.name for field in table.schema if any(test(field.type) for test in tests)]
+    node.send_json(pipe.NUMBERS, numbers)
+
+
+def _schema_of(table: pa.Table) -> str:
+    return ", ".join(f"{field.name}: {field.type}" for field in table.schema)
+
+
 class SchemaCheck:
     """Holds all tables of a result to the names and types of the first."""
 
@@ -114,7 +150,7 @@ class SchemaCheck:
         """False for a table without rows, whose types were often inferred from nothing."""
         if not table.num_rows:
             return False
-        schema = ", ".join(f"{field.name}: {field.type}" for field in table.schema)
+        schema = _schema_of(table)
         self.schema = self.schema or schema
         if _as_stored(schema) != _as_stored(self.schema):
             raise JobError(

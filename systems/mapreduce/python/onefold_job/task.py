@@ -8,6 +8,7 @@ import gc
 import json
 import os
 import pickle
+import signal
 import sys
 import threading
 from collections.abc import Iterable, Iterator
@@ -176,7 +177,7 @@ class Task:
         check = tables.SchemaCheck()
         for table in filter(check.admits, results):
             if not self.written:
-                self._node.send(pipe.SCHEMA, check.schema.encode())
+                tables.announce(self._node, table)
             is_json = self._order["writes"] == "json"
             yield from tables.documents(table) if is_json else table.to_pylist()
 
@@ -190,6 +191,9 @@ def report_progress(node: pipe.Pipe, ended: threading.Event) -> None:
     """A slow job may take longer for one batch than a task may be silent."""
     before = None
     while not ended.wait(ALIVE_SECONDS):
+        if node.is_gone():
+            # A node that was killed could not end the task's processes.
+            os.killpg(0, signal.SIGKILL)
         now = (position.batches, position.taken(), counters.copy())
         if now != before:
             node.send(pipe.ALIVE)

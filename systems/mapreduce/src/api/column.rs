@@ -101,6 +101,10 @@ impl ColumnType {
         exists.then_some(Self::Decimal { precision, scale })
     }
 
+    pub(crate) fn is_number(self) -> bool {
+        matches!(self, Self::Integer { .. } | Self::Float | Self::Double | Self::Decimal { .. })
+    }
+
     /// Whether a value is held in 64 bits, and not as bytes.
     pub(crate) fn is_word(self) -> bool {
         match self {

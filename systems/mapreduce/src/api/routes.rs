@@ -59,7 +59,7 @@ pub(crate) struct Flow {
     pub(crate) side_input: Option<String>,
     /// The folders of the results of named inputs, which a later step reads.
     pub(super) waiting: Vec<String>,
-    pub(super) rounds: Option<Rounds>,
+    pub(crate) rounds: Option<Rounds>,
     /// Which round it is, from 0.
     pub(crate) round: usize,
 }

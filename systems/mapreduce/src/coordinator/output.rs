@@ -10,6 +10,7 @@
 //! folder, and put into its place as a whole. `_SUCCESS` names its job, so the next coordinator knows whether that
 //! has happened.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt};
@@ -30,6 +31,7 @@ use crate::attempt::{
     NO_ROWS_NAME, SKIPPED_PREFIX, final_name, name_without_rows, skipped_name, stamped_name,
     temporary_name,
 };
+use crate::hive::NumericColumns;
 use crate::input::layout::{Layouts, is_part};
 use crate::input::pattern::leads_through_hidden;
 use crate::input::{ResultNames, check_joinable};
@@ -406,8 +408,15 @@ impl OutputFolder {
         if let Some(load) = spec.settings.load {
             let files = self.files.as_ref();
             let table = Table { files, bucket: &self.bucket, folder: &self.folder, load };
+            let numeric = self.numeric_columns().await?;
+            let mut targets = BTreeSet::new();
             for (_, to) in &mut renames {
-                *to = self.partitions.as_in_table(&table, to).await?;
+                *to = self.partitions.as_in_table(&table, &numeric, to).await?;
+                if !targets.insert(to.clone()) {
+                    let reason =
+                        format!("the job spells the partition of {to} in two ways; write one");
+                    return Err(FilesError::Invalid { reason });
+                }
             }
             let partitions = renames.iter().filter_map(|(_, to)| to.strip_suffix(name));
             let partitions = partitions.map(str::to_owned).collect();
@@ -469,6 +478,19 @@ impl OutputFolder {
             Some(folder) => self.remove_for_good(folder.key()).await,
             None => Ok(()),
         }
+    }
+
+    async fn numeric_columns(&self) -> Result<NumericColumns, FilesError> {
+        let key = self.temporary() + NumericColumns::FILE;
+        let file = match self.files.open(&self.bucket, &key).await {
+            Err(error) if error.kind() == ErrorKind::NoSuchKey => {
+                return Ok(NumericColumns::default());
+            }
+            opened => opened?,
+        };
+        let bytes = file.info().size.min(NumericColumns::FILE_BYTES_MAX);
+        let pieces: Vec<_> = file.read(0..bytes).try_collect().await?;
+        Ok(NumericColumns::decode(&pieces.concat()))
     }
 
     /// Adds skipped records to the result, and takes empty parts out.

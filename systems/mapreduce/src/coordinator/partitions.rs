@@ -6,7 +6,7 @@ use onefold_files::{FilesError, ListRequest};
 use tokio::sync::Mutex;
 
 use super::changes::Table;
-use crate::hive::Spellings;
+use crate::hive::{NumericColumns, Spellings};
 
 /// Names in one look at a folder.
 const PAGE_NAMES: usize = 1000;
@@ -20,6 +20,7 @@ impl Partitions {
     pub(super) async fn as_in_table(
         &self,
         table: &Table<'_>,
+        numeric: &NumericColumns,
         file: &str,
     ) -> Result<String, FilesError> {
         let Some((folders, name)) = file.rsplit_once('/') else { return Ok(file.to_owned()) };
@@ -28,7 +29,7 @@ impl Partitions {
         let mut exists = true;
         for folder in folders.split('/') {
             if exists && !listed.contains_key(&path) {
-                listed.insert(path.clone(), folders_in(table, &path).await?);
+                listed.insert(path.clone(), folders_in(table, numeric, &path).await?);
             }
             let stored = listed.get(&path).map_or(Ok(None), |found| found.find(folder, table.load));
             let stored = stored.map_err(|reason| FilesError::Invalid { reason })?;
@@ -39,7 +40,11 @@ impl Partitions {
     }
 }
 
-async fn folders_in(table: &Table<'_>, path: &str) -> Result<Spellings, FilesError> {
+async fn folders_in(
+    table: &Table<'_>,
+    numeric: &NumericColumns,
+    path: &str,
+) -> Result<Spellings, FilesError> {
     let mut request = ListRequest {
         bucket: table.bucket.to_owned(),
         prefix: format!("{}{path}", table.folder),
@@ -47,7 +52,7 @@ async fn folders_in(table: &Table<'_>, path: &str) -> Result<Spellings, FilesErr
         limit: PAGE_NAMES,
         ..ListRequest::default()
     };
-    let mut spellings = Spellings::default();
+    let mut spellings = Spellings::new(numeric.clone());
     loop {
         let page = table.files.list(request.clone()).await?;
         for key in &page.common_prefixes {

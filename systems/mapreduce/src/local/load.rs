@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use std::{fs, io};
 
 use crate::api::Load;
-use crate::hive::Spellings;
+use crate::hive::{NumericColumns, Spellings};
 use crate::input::pattern::is_hidden;
 
 /// The data file within a folder that was written last.
@@ -29,15 +29,20 @@ pub(super) fn latest_file(folder: &Path) -> io::Result<Option<(SystemTime, PathB
 }
 
 /// Gives the folders of `result` the names that `table` has for the same partitions.
-pub(super) fn adopt_spellings(table: &Path, result: &Path, load: Load) -> io::Result<()> {
-    let mut spellings = Spellings::default();
+pub(super) fn adopt_spellings(
+    table: &Path,
+    result: &Path,
+    load: Load,
+    numeric: &NumericColumns,
+) -> io::Result<()> {
+    let mut spellings = Spellings::new(numeric.clone());
     for name in folders_in(table)? {
         spellings.add(&name);
     }
     for name in folders_in(result)? {
         let Some(stored) = spellings.find(&name, load).map_err(io::Error::other)? else { continue };
         fs::rename(result.join(&name), result.join(stored))?;
-        adopt_spellings(&table.join(stored), &result.join(stored), load)?;
+        adopt_spellings(&table.join(stored), &result.join(stored), load, numeric)?;
     }
     Ok(())
 }

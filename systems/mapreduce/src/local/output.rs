@@ -13,6 +13,7 @@ use super::load::{adopt_spellings, latest_file, link_kept};
 use super::scratch::ScratchFolder;
 use crate::api::{FileRange, JobDefinition, Load, MapReduceError};
 use crate::attempt::{NO_ROWS_NAME, SKIPPED_PREFIX, name_without_rows, skipped_name, stamped_name};
+use crate::hive::NumericColumns;
 use crate::input::{ResultNames, check_joinable};
 use crate::output::renames;
 use crate::timing::wall_clock;
@@ -157,10 +158,14 @@ impl Output {
         if spec.drops_empty_parts() {
             self.drop_empty_parts(spec)?;
         }
+        let numeric = match fs::read(self.temporary().join(NumericColumns::FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => NumericColumns::default(),
+            read => NumericColumns::decode(&read?),
+        };
         fs::remove_dir_all(self.temporary())?;
         fs::write(self.making.join("_SUCCESS"), b"")?;
         match spec.settings.load {
-            Some(load) => self.join_table(spec, load)?,
+            Some(load) => self.join_table(spec, load, &numeric)?,
             None => self.put_in_place(self.place.exists)?,
         }
         if let Some(folder) = spec.finished_checkpoint_folder()
@@ -207,14 +212,19 @@ impl Output {
         name.map_or(Ok(()), |name| self.rename(NO_ROWS_NAME, &name))
     }
 
-    fn join_table(&self, spec: &JobDefinition, load: Load) -> io::Result<()> {
+    fn join_table(
+        &self,
+        spec: &JobDefinition,
+        load: Load,
+        numeric: &NumericColumns,
+    ) -> io::Result<()> {
         // Two loads that end together would each leave out the files of the other.
         let parent = fs::File::open(self.making.join(".."))?;
         parent.lock()?;
         let exists = self.place.folder.exists();
         if exists {
             let depth = (load == Load::OverwritePartitions).then(|| spec.partition_columns().len());
-            adopt_spellings(&self.place.folder, &self.making, load)?;
+            adopt_spellings(&self.place.folder, &self.making, load, numeric)?;
             link_kept(&self.place.folder, &self.making, depth)?;
         }
         self.put_in_place(exists)

@@ -34,6 +34,22 @@ pub(crate) fn renames(manifest: &[u8], temporary: &str, name: &str) -> Vec<(Stri
     String::from_utf8_lossy(manifest).lines().take(FOLDERS_MAX).enumerate().map(rename).collect()
 }
 
+/// Tells the end of a load which of its partition columns are among these `numbers`.
+pub(crate) fn store_numeric_columns<'a>(
+    attempt: &Attempt,
+    files: &dyn TaskFiles,
+    numbers: impl Iterator<Item = &'a String> + Clone,
+) -> Result<(), TaskError> {
+    let mut names = attempt.spec.partition_columns();
+    names.retain(|name| position_of(numbers.clone(), name).is_some());
+    if attempt.spec.settings.load.is_none() || names.is_empty() {
+        return Ok(());
+    }
+    let numeric = hive::NumericColumns(names.into_iter().map(str::to_owned).collect());
+    let json = serde_json::to_vec(&numeric).expect("plain data serializes");
+    files.create_once(&files.temporary(hive::NumericColumns::FILE), json.into())
+}
+
 /// Sorts rows of any form by their folders.
 struct Folders<'a> {
     attempt: &'a Attempt,

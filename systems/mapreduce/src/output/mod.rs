@@ -9,7 +9,9 @@ mod table;
 mod text;
 mod writer;
 
-pub(crate) use self::folders::{FOLDERS_MAX, MANIFEST_BYTES_MAX, NAME_BYTES_MAX, renames};
+pub(crate) use self::folders::{
+    FOLDERS_MAX, MANIFEST_BYTES_MAX, NAME_BYTES_MAX, renames, store_numeric_columns,
+};
 use self::folders::{FolderLines, FolderRows};
 pub(crate) use self::part::Part;
 use self::rows::{ParsedLines, Rows};
@@ -29,7 +31,11 @@ fn create<'a>(
     let file = || files.create(&files.temporary(name));
     let keeps_lines =
         attempt.spec.settings.output_format.is_none() || attempt.spec.writes_python_documents();
-    Ok(match attempt.spec.output_table().map_err(TaskError::user)? {
+    let table = attempt.spec.output_table().map_err(TaskError::user)?;
+    if let Some(table) = &table {
+        store_numeric_columns(attempt, files, numbers_among(&table.columns))?;
+    }
+    Ok(match table {
         None => Box::new(TextFile::new(&attempt.spec, file()?)?),
         Some(table) if keeps_lines => {
             Box::new(Rows::new(attempt, FolderLines::new(attempt, files, name, table)?))
@@ -41,6 +47,10 @@ fn create<'a>(
             Box::new(Rows::new(attempt, lines))
         }
     })
+}
+
+fn numbers_among(columns: &[Column]) -> impl Iterator<Item = &String> + Clone {
+    columns.iter().filter(|column| column.kind.is_number()).map(|column| &column.name)
 }
 
 fn table_writer<'a>(
@@ -62,6 +72,7 @@ pub(crate) fn create_table<'a>(
     columns: &[Column],
 ) -> Result<TablePart<'a>, TaskError> {
     let name = temporary_name(attempt.task, attempt.attempt);
+    store_numeric_columns(attempt, files, numbers_among(columns))?;
     Ok(TablePart { attempt, writer: table_writer(attempt, files, &name, columns)? })
 }
 

@@ -5,6 +5,8 @@ import contextlib
 import itertools
 
 from starlette.applications import Starlette
+from starlette.middleware import Middleware
+from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.responses import RedirectResponse, Response, StreamingResponse
 from starlette.routing import Route
 
@@ -49,9 +51,35 @@ async def quiet(request):
         await asyncio.sleep(0.05)
 
 
+async def endless():
+    await asyncio.sleep(0.2)
+    while True:
+        pass
+
+
+async def later(_):
+    asyncio.ensure_future(endless())
+    return Response("planned")
+
+
+async def wait(request):
+    await asyncio.sleep(0.3)
+    return await count(request)
+
+
+async def pass_on(request, call_next):
+    return await call_next(request)
+
+
 routes = [
+    Route("/later", later),
+    Route("/wait", wait),
     Route("/spin", lambda request: StreamingResponse(spin(request))),
-    Route("/quiet", lambda request: StreamingResponse(quiet(request))),
+    Route(
+        "/quiet",
+        lambda request: StreamingResponse(quiet(request)),
+        middleware=[Middleware(BaseHTTPMiddleware, dispatch=pass_on)],
+    ),
     Route("/count", count),
     Route("/echo", echo, methods=["POST"]),
     Route("/who", lambda request: Response(f"{request.client.host} {request.url.scheme}")),

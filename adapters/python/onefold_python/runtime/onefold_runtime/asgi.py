@@ -7,13 +7,14 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 from urllib.parse import unquote
 
-from . import waiting
+from . import background, waiting
 from .exchange import ClientGone, Exchange
 
 Message = dict[str, Any]
 Application = Callable[..., Awaitable[None]]
 
-VERSIONS = {"version": "3.0", "spec_version": "2.4"}
+# From 2.4 on, Starlette no longer listens for a client that leaves a silent stream.
+VERSIONS = {"version": "3.0", "spec_version": "2.3"}
 PIECE_BYTES = 256 << 10
 
 
@@ -50,7 +51,13 @@ class Loop(asyncio.BaseEventLoop):
 
 
 async def run_here(function: Callable[..., Any], *arguments: Any, **_options: Any) -> Any:
-    return function(*arguments)
+    """As in a thread, the function sees no event loop. Django's database insists on that."""
+    loop = asyncio.get_running_loop()
+    asyncio._set_running_loop(None)
+    try:
+        return function(*arguments)
+    finally:
+        asyncio._set_running_loop(loop)
 
 
 class Connection:
@@ -141,7 +148,7 @@ class Server:
         }
         connection = Connection(exchange)
         self.loop.after_wait = connection.look_for_client
-        earlier_tasks = asyncio.all_tasks(self.loop)
+        background.begin_request(self.loop)
         call = self.application(scope, connection.receive, connection.send)
         task = asyncio.ensure_future(call, loop=self.loop)
         try:
@@ -154,5 +161,5 @@ class Server:
             task.cancel()
             if waiting.is_stopped():
                 # One of them has failed, and would do so again in the next request.
-                for begun in asyncio.all_tasks(self.loop) - earlier_tasks:
+                for begun in asyncio.all_tasks(self.loop).difference(background.tasks.values()):
                     begun.cancel()

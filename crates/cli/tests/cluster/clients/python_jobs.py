@@ -214,6 +214,32 @@ class Quick(Case):
             found = pq.read_table(here(self.job(SAME_TABLE, folder, flags)))
             self.assertEqual(found["s"].to_pylist(), ["a", "a"])
 
+    def test_a_numeric_partition_is_replaced_however_it_is_spelled(self):
+        flags = "--partition-by month --overwrite-partitions"
+        table = self.job(SAME_TABLE, put(pa.table({"month": ["01"], "v": ["old"]})), flags)
+        self.job(SAME_TABLE, put(pa.table({"month": [1], "v": ["new"]})), flags, table)
+        found = pq.read_table(here(table))
+        self.assertEqual(found.to_pylist(), [{"v": "new", "month": 1}])
+
+    def test_the_counter_of_the_rounds_is_never_one_too_many(self):
+        source = """
+            from onefold_job import Step, count, round_number
+            def once_more(record):
+                for number in range(130): count(f"a{number}")
+                count("more", round_number() < 3)
+                yield round_number()
+            steps = [Step(once_more, repeat_while="more")]
+        """
+        self.assertEqual(lines(self.job(source, put(b"x\n"))), [b"3"])
+
+    def test_fields_of_structs_come_in_one_order_and_twins_are_numbered(self):
+        folder = put(pa.table({"s": [{"x": 1, "y": 2}]}), pa.table({"s": [{"y": 4, "x": 3}, None]}))
+        source = "def map_batches(table): return table.append_column('s', table['s'].is_null())"
+        self.assertEqual(
+            lines(self.job(source, folder, "--output-format jsonl --maps 2")),
+            [b'{"s":null,"s_1":true}', b'{"s":{"x":1,"y":2},"s_1":false}', b'{"s":{"x":3,"y":4},"s_1":false}'],
+        )
+
     def test_strings_with_zeros_come_whole(self):
         texts = ["a\0b", None, "", "\0"]
         folder = put(pa.table({"s": texts}))

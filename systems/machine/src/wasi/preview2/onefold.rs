@@ -25,6 +25,8 @@ const HASH_BYTES_MIN: u64 = 20;
 pub(crate) fn find(name: &str) -> Option<Binding<Function>> {
     let function = match name {
         REQUEST_STATE => request_state,
+        "set-background-task" => set_background_task,
+        "failed-background-task" => failed_background_task,
         "pbkdf2" => pbkdf2,
         "scrypt" => scrypt,
         _ => return None,
@@ -38,6 +40,17 @@ fn request_state(system: &mut System, _: &Arguments) -> Returned {
         RequestState::Left => "left",
         RequestState::Stopped => "stopped",
     }))
+}
+
+fn set_background_task(system: &mut System, arguments: &Arguments) -> Returned {
+    if let Some(version2) = &mut system.outside.version2 {
+        version2.background.running = arguments[0].handle()?;
+    }
+    Ok(Value::Unit)
+}
+
+fn failed_background_task(system: &mut System, _: &Arguments) -> Returned {
+    Ok(system.outside.version2.as_ref().map_or(0, |version2| version2.background.failed).into())
 }
 
 fn refusal(reason: &str) -> Returned {

@@ -20,6 +20,7 @@ pub(super) const OUTPUT: u8 = b'O';
 pub(super) const READ: u8 = b'A';
 pub(super) const NEXT_FILE: u8 = b'N';
 pub(super) const SCHEMA: u8 = b'S';
+pub(super) const NUMBERS: u8 = b'M';
 pub(super) const BEGIN_FILE: u8 = b'B';
 pub(super) const WRITE: u8 = b'W';
 pub(super) const NO_ROWS: u8 = b'Y';

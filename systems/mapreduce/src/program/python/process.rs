@@ -17,7 +17,7 @@ use crate::api::{COUNTER_GROUP, Column, PythonStep, RESERVED_NAME};
 use crate::attempt::{
     Attempt, InputFile, NO_ROWS_NAME, OutputFile, SKIPPED_PREFIX, TaskError, TaskFiles,
 };
-use crate::output::Part;
+use crate::output::{Part, store_numeric_columns};
 use crate::program::streaming::{Command, Input, working_folder};
 use crate::shuffle::{Collector, partition_of};
 
@@ -198,6 +198,10 @@ impl Answers<'_, '_, '_> {
                 self.files.create_once(&path, Bytes::copy_from_slice(payload))?;
             }
             (frames::SCHEMA, _) => check_schema(self.attempt, self.files, payload)?,
+            (frames::NUMBERS, _) => {
+                let names: Vec<String> = frames::parse(payload)?;
+                store_numeric_columns(self.attempt, self.files, names.iter())?;
+            }
             (frames::SKIPPED, _) => self.keep_skipped(payload)?,
             (frames::ALIVE, _) => {}
             (frames::DONE, _) => self.totals = Some(frames::parse(payload)?),
@@ -226,9 +230,13 @@ impl Answers<'_, '_, '_> {
 
     fn finish(self) -> Result<u64, TaskError> {
         let ended = || TaskError::user("Python ended before its task was done; call no os._exit");
-        let Totals { rows_read, written, counters } = self.totals.ok_or_else(ended)?;
+        let Totals { rows_read, written, mut counters } = self.totals.ok_or_else(ended)?;
         self.attempt.count("map_input_records", rows_read);
-        for (name, amount) in counters {
+        // First, since the rounds would end if it were one too many.
+        let rounds = self.attempt.spec.python_step().and_then(|step| step.flow.rounds.as_ref());
+        let decisive =
+            rounds.and_then(|rounds| counters.remove_entry(rounds.while_counter.as_ref()?));
+        for (name, amount) in decisive.into_iter().chain(counters) {
             if !self.attempt.count_for_user(COUNTER_GROUP, &name, amount) {
                 self.attempt.lock_warnings().refused_counts += 1;
             }
