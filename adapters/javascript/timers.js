@@ -6,6 +6,9 @@
 import { failedBackgroundTask, requestState, setBackgroundTask } from "onefold:service/host@1.0.0";
 import { report } from "./report.js";
 
+/** @typedef {(work: () => void, ms: number) => number} SetTimer */
+
+/** @type {{ setTimeout: SetTimer, setInterval: SetTimer, clearTimeout(timer: number): void }} */
 const { setTimeout, setInterval, clearTimeout } = globalThis;
 
 /** How long a stop, or a client that has left, can go unnoticed. */
@@ -32,7 +35,7 @@ function mayFire(timer) {
 }
 
 /**
- * @param {typeof setTimeout} set
+ * @param {SetTimer} set
  * @returns {any}
  */
 function stoppable(set) {
