@@ -122,7 +122,8 @@ def widened(array: pa.ChunkedArray, about: dict[str, Any]) -> pa.ChunkedArray:
         )
     else:
         is_wider = is_number and (own == pa.float32() or pa.types.is_decimal128(own))
-    is_wider = is_wider or pa.types.is_temporal(own)
+    is_unmarked = (own, planned) == (pa.binary(), pa.string())
+    is_wider = is_wider or is_unmarked or pa.types.is_temporal(own)
     try:
         return array.cast(planned) if is_wider or own == pa.null() else array
     except pa.ArrowInvalid:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import sys
+from functools import cache
 
 SHOWN_CHARACTERS_MAX = 300
 # The reason of a failure has 4 KiB.
@@ -46,3 +48,8 @@ def explain(error: BaseException) -> str:
     elif isinstance(error, TypeError) and "'Values'" in str(error):
         text += "; the values are an iterator, so begin with `values = list(values)`"
     return text
+
+
+@cache
+def warn_once(text: str) -> None:
+    print(f"warning: {text}", file=sys.stderr)

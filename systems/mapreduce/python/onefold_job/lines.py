@@ -7,12 +7,11 @@ import json
 import math
 import numbers
 import struct
-import sys
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, Callable
 
-from .errors import JobError, shown
+from .errors import JobError, shown, warn_once
 
 ESCAPES = str.maketrans({"\\": r"\\", "\t": r"\t", "\n": r"\n", "\r": r"\r"})
 NOT_FINITE = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
@@ -218,17 +217,12 @@ class LineFormat:
                 row[at] = to_json(row[at])
         for at, mistake in self._mistakes.items():
             if type(row[at]) is mistake:
-                self._warn_of_base64(at)
+                effect = "written as" if mistake is bytes else "read as"
+                warn_once(
+                    f"{mistake.__name__} in the column {self._names[at]} is {effect} Base64;"
+                    " call decode() or encode() to keep the text"
+                )
         return row
-
-    def _warn_of_base64(self, at: int) -> None:
-        effect = "written as" if self._mistakes[at] is bytes else "read as"
-        print(
-            f"warning: {self._mistakes[at].__name__} in the column {self._names[at]} is {effect}"
-            " Base64; call decode() or encode() to keep the text",
-            file=sys.stderr,
-        )
-        self._mistakes = {other: kind for other, kind in self._mistakes.items() if other != at}
 
 
 def _members(row: dict[str, Any], names: list[str]) -> list[Any]:

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import sys
 from collections import Counter
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import Any
 
 import pyarrow as pa
 
 from .arrays import widened
 from .context import position
-from .errors import JobError
+from .errors import JobError, warn_once
 
 # A column's name in the file or its folders, and then those of the fields within structs.
 Route = list[str]
@@ -50,7 +48,10 @@ class Selection:
         position.unusual_columns = own if is_unusual else frozenset()
         for name in used:
             if planned.get(name, {}).get("type") == "interval":
-                _warn_of_interval(name)
+                warn_once(
+                    f"pyarrow reads the INTERVAL {name} as 12 bytes, and would write it as binary;"
+                    " `convert` and `map` keep it"
+                )
 
     def _route(self, wanted: str, names: list[str]) -> Route:
         numbered = {str(number): name for number, name in enumerate(names, 1)}
@@ -80,15 +81,6 @@ class Selection:
             columns.append(column)
         schema = pa.schema(fields, decoded.schema.metadata)
         return _as_planned(pa.Table.from_arrays(columns, schema=schema), self._planned)
-
-
-@lru_cache
-def _warn_of_interval(name: str) -> None:
-    print(
-        f"warning: pyarrow reads the INTERVAL {name} as 12 bytes, and would write it as binary;"
-        " `convert` and `map` keep it",
-        file=sys.stderr,
-    )
 
 
 def check_for_reduce(table: pa.Table) -> None:

@@ -10,7 +10,7 @@ import pyarrow as pa
 
 from . import pipe
 from .arrays import type_of
-from .errors import JobError, shown
+from .errors import JobError, shown, warn_once
 from .keys import nanoseconds_of
 from .lines import shortest_float
 from .selection import check_for_reduce, distinct
@@ -34,6 +34,8 @@ def from_records(records: list[Any], expected: Sequence[dict[str, Any]]) -> pa.T
 def _member(values: list[Any], expected: pa.DataType | None) -> pa.Array:
     """A batch may have only nulls of a member, or only whole numbers of one with fractions."""
     array = pa.array(values)
+    if pa.types.is_floating(array.type) and bool in set(map(type, values)):
+        raise JobError("a member is a number in one row and a boolean in another; read it with map")
     is_narrower = array.type == pa.null() or (array.type, expected) == (pa.int64(), pa.float64())
     return array.cast(expected) if is_narrower and expected is not None else array
 
@@ -89,6 +91,11 @@ def _of_pandas(frame: Any, index_is_key: bool) -> pa.Table:
         frame = frame.to_frame()
     # A filter leaves row numbers as an index, which would be a column of only some batches.
     has_labels = any(frame.index.names) or frame.index.dtype.kind not in "iu"
+    if not has_labels and not frame.index.equals(frame.reset_index(drop=True).index):
+        warn_once(
+            "the index of a DataFrame has no name, and is left out; keep it with rename_axis(NAME),"
+            " or drop it with reset_index(drop=True)"
+        )
     table = pa.Table.from_pandas(frame, preserve_index=has_labels)
     if not (has_labels and index_is_key):
         return table
@@ -155,7 +162,7 @@ class SchemaCheck:
         if _as_stored(schema) != _as_stored(self.schema):
             raise JobError(
                 f"it returned tables whose schemas differ: ({self.schema}) and"
-                f" ({schema}); cast them to one"
+                f" ({schema}); cast them to one, or give --union-by-name if the input files differ"
             )
         return True
 

@@ -133,10 +133,8 @@ impl ColumnType {
             (Float | Double, Float | Double | Integer { .. })
             | (Integer { .. }, Float | Double) => Some(Double),
             (Time { digits }, Time { digits: more }) => Some(Time { digits: digits.max(more) }),
-            (Timestamp { digits, is_utc }, Timestamp { digits: more, is_utc: zone })
-                if is_utc == zone =>
-            {
-                Some(Timestamp { digits: digits.max(more), is_utc })
+            (Timestamp { digits, is_utc }, Timestamp { digits: more, is_utc: zone }) => {
+                Some(Timestamp { digits: digits.max(more), is_utc: is_utc || zone })
             }
             _ => {
                 let (whole, scale) = self.digits()?;

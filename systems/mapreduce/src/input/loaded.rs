@@ -180,11 +180,17 @@ fn surplus<'a>(these: &[&'a Column], those: &[&Column]) -> Option<&'a str> {
 /// Whether two columns have one type; or, if schemas are merged, types that one type holds.
 fn fits(one: &Column, other: &Column, merges: bool) -> bool {
     let stored = |kind| if kind == ColumnType::Member { ColumnType::Json } else { kind };
+    let is_utc = |column: &Column| match column.kind {
+        ColumnType::Timestamp { is_utc, .. } => Some(is_utc),
+        _ => None,
+    };
     let units = one.duration_digits.zip(other.duration_digits);
     match (&one.nested, &other.nested) {
         _ if one.kind == ColumnType::Null || other.kind == ColumnType::Null => true,
         // Most readers see only the integers.
         _ if !merges && units.is_some_and(|(one, other)| one != other) => false,
+        // Other readers would shift the times of some files.
+        _ if is_utc(one).zip(is_utc(other)).is_some_and(|(one, other)| one != other) => false,
         (None, None) if merges => {
             let widened = stored(one.kind).widened(stored(other.kind));
             let has_long_integer = [one, other]

@@ -240,6 +240,18 @@ class Quick(Case):
             [b'{"s":null,"s_1":true}', b'{"s":{"x":1,"y":2},"s_1":false}', b'{"s":{"x":3,"y":4},"s_1":false}'],
         )
 
+    def test_a_value_is_one_key_however_its_writer_has_marked_it(self):
+        def table(text, zone):
+            return pa.table({"s": [text], "t": pa.array([0], pa.timestamp("us", zone))})
+
+        source = """
+            def map(row): yield (row["s"], row["t"]), 1
+            def reduce(key, ones): yield key, sum(ones)
+        """
+        folder = put(table(b"Oslo", None), table("Oslo", "UTC"))
+        found = lines(self.job(source, folder, "--input-format parquet"))
+        self.assertEqual(found, [b"Oslo\t1970-01-01T00:00:00+00:00\t2"])
+
     def test_strings_with_zeros_come_whole(self):
         texts = ["a\0b", None, "", "\0"]
         folder = put(pa.table({"s": texts}))

@@ -32,7 +32,7 @@ use super::lines::LineBlocks;
 use super::plan::{Chosen, TablePlan, make_distinct, numbered, push_text};
 use super::source::RecordSource;
 use super::text::Reading;
-use crate::api::Column;
+use crate::api::{Column, ColumnType};
 use crate::attempt::{InputFile, Pieces, TaskError};
 use crate::hive::{self, FolderColumn};
 use crate::rows::{Batch, JsonValues, Values, append_field, convert};
@@ -302,11 +302,18 @@ impl<'a> Rows<'a> {
         };
         let mut stored = stored.columns.iter().zip(&self.projection.columns);
         let mut columns = Vec::new();
-        for (chosen, planned) in chosen.iter().zip(&plan.columns) {
+        for ((chosen, planned), origin) in chosen.iter().zip(&plan.columns).zip(&plan.origins) {
             columns.push(match chosen {
                 Chosen::Stored(_) => {
                     let (array, column) = stored.next().expect("one for each");
-                    convert(array, column, planned)?
+                    // Older writers do not mark their strings, so beside marked ones such bytes are text.
+                    let is_unmarked =
+                        (column.kind, planned.kind) == (ColumnType::Binary, ColumnType::String);
+                    if is_unmarked && !origin.is_declared {
+                        Values::of_array(planned.kind, array).to_array()
+                    } else {
+                        convert(array, column, planned)?
+                    }
                 }
                 Chosen::Constant(field) => constant(field, planned, rows)?,
             });

@@ -31,7 +31,7 @@ pub(crate) fn check_schema(
     let advice =
         folder.map(|folder| format!(", and remove {folder} if that changes finished tasks"));
     Err(TaskError::input(format!(
-        "it returned tables whose schemas differ: ({}) in another task and ({}) in this one; cast them to one{}",
+        "it returned tables whose schemas differ: ({}) in another task and ({}) in this one; cast them to one, or give --union-by-name if the input files differ{}",
         String::from_utf8_lossy(&first),
         String::from_utf8_lossy(schema),
         advice.unwrap_or_default()
