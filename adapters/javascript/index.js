@@ -8,7 +8,7 @@ import { getDirectories } from "wasi:filesystem/preopens@0.2.12";
 import { Fields, OutgoingBody, OutgoingResponse, ResponseOutparam } from "wasi:http/types@0.2.12";
 import "./forms.js";
 import { report } from "./report.js";
-import { endRequest, watch } from "./timers.js";
+import { endRequest, pause, watch } from "./timers.js";
 
 /** @import { IncomingRequest, InputStream, OutputStream } from "wasi:http/types@0.2.12" */
 /** @typedef {{ waitUntil(work: Promise<unknown>): void, passThroughOnException(): void }} Context */
@@ -37,6 +37,19 @@ function clone() {
   return new Response(other, this);
 }
 Response.prototype.clone ??= clone;
+
+let hasCalled = false;
+const fetchOfEngine = globalThis.fetch;
+globalThis.fetch = (...values) => {
+  hasCalled = true;
+  return fetchOfEngine(...values);
+};
+
+/** The engine sends a call only while its handler waits, and one that is not awaited has to leave too. */
+async function sendCalls() {
+  if (hasCalled && requestState() !== "stopped") await pause();
+  hasCalled = false;
+}
 
 /** @param {any[]} resources */
 function drop(...resources) {
@@ -234,6 +247,7 @@ export function handlerFor(application) {
       ResponseOutparam.set(out, { tag: "ok", val: outgoing });
       await send(response.body, body);
       await settle(pending);
+      await sendCalls();
       endRequest();
       drop(input, incomingBody, incoming);
     },

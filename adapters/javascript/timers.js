@@ -65,6 +65,11 @@ export function watch(look) {
   return () => clearTimeout(timer);
 }
 
+/** Waits for the shortest time in which the engine does its other work. */
+export function pause() {
+  return new Promise((resolve) => setTimeout(() => resolve(null), 1));
+}
+
 export function endRequest() {
   if (requestState() === "stopped") own.forEach((timer) => clearTimeout(timer));
   own.clear();

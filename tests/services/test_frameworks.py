@@ -191,6 +191,9 @@ class Flask(AnyFramework, unittest.TestCase):
         expected = hashlib.pbkdf2_hmac("sha256", b"sesame", b"salt", 20_000, 40)
         self.assertEqual(self.get("/hash").decode(), expected.hex())
 
+    def test_a_view_has_a_pool_of_threads_and_an_event_loop(self):
+        self.assertEqual(self.get("/concurrent"), b"012")
+
     def test_the_default_password_hash_of_werkzeug(self):
         method, salt, key = self.get("/werkzeug").decode().split("$")
         self.assertEqual(method, "scrypt:32768:8:1")

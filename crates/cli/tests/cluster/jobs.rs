@@ -115,14 +115,15 @@ fn what_is_wrong_with_a_job_is_said_in_one_line() {
     std::fs::write(&file, "a b c\n").expect("writable");
     cluster.must(&["fs", "mkdir", "/texts"]);
     cluster.must(&["fs", "put", file.to_str().expect("plain"), "/texts/words"]);
-    let refused = |arguments: &[&str], word: &str| {
+    let ends_with = |code: i32, arguments: &[&str], word: &str| {
         let output = cluster.run(&[&["mr", "run"], arguments].concat());
         let error = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(1), "{arguments:?}: {error}");
+        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {error}");
         let line = error.lines().find(|line| line.starts_with("error: ")).expect("an error line");
         assert!(line.contains(word), "{arguments:?}: {line}");
     };
-    refused(&["juggle", "--input", "/texts/words", "--output", "/texts/o"], "juggle");
+    let refused = |arguments: &[&str], word: &str| ends_with(1, arguments, word);
+    ends_with(2, &["juggle", "--input", "/texts/words", "--output", "/texts/o"], "juggle");
     refused(&["wordcount", "--input", "/texts/none", "--output", "/texts/o"], "/texts/none");
     refused(&["wordcount", "--input", "/none/words", "--output", "/texts/o"], "none");
     refused(

@@ -1,9 +1,11 @@
 """A Flask application that uses what such applications commonly do."""
 
+import asyncio
 import hashlib
 import os
 import sqlite3
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from flask import Flask, Response, redirect, render_template, request, session
 from werkzeug.security import generate_password_hash
@@ -101,6 +103,12 @@ def fail():
 @app.get("/hash")
 def password_hash():
     return hashlib.pbkdf2_hmac("sha256", b"sesame", b"salt", 20_000, 40).hex()
+
+
+@app.get("/concurrent")
+def concurrent():
+    with ThreadPoolExecutor() as pool:
+        return asyncio.run(asyncio.sleep(0.01, "".join(pool.map(str, range(3)))))
 
 
 @app.get("/werkzeug")

@@ -10,6 +10,8 @@ from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.responses import RedirectResponse, Response, StreamingResponse
 from starlette.routing import Route
 
+lock = asyncio.Lock()
+
 
 @contextlib.asynccontextmanager
 async def lifespan(_):
@@ -17,7 +19,7 @@ async def lifespan(_):
 
 
 async def count(request):
-    assert not await request.is_disconnected()
+    assert not await request.is_disconnected() and not lock.locked()
     return Response(str(next(request.state.counter)))
 
 
@@ -33,9 +35,10 @@ async def moved(_):
 
 
 async def ticks():
-    while True:
-        yield "data: tick\n\n"
-        await asyncio.sleep(0.05)
+    async with lock:
+        while True:
+            yield "data: tick\n\n"
+            await asyncio.sleep(0.05)
 
 
 async def spin(request):
@@ -71,6 +74,7 @@ async def pass_on(request, call_next):
     return await call_next(request)
 
 
+WRAPPED = [Middleware(BaseHTTPMiddleware, dispatch=pass_on)]
 routes = [
     Route("/later", later),
     Route("/wait", wait),
@@ -78,7 +82,7 @@ routes = [
     Route(
         "/quiet",
         lambda request: StreamingResponse(quiet(request)),
-        middleware=[Middleware(BaseHTTPMiddleware, dispatch=pass_on)],
+        middleware=WRAPPED,
     ),
     Route("/count", count),
     Route("/echo", echo, methods=["POST"]),
@@ -86,7 +90,7 @@ routes = [
     Route("/moved", moved),
     Route("/empty", lambda _: Response(status_code=204)),
     Route("/large", lambda _: Response(b"x" * (20 << 20))),
-    Route("/events", lambda _: StreamingResponse(ticks())),
+    Route("/events", lambda _: StreamingResponse(ticks()), middleware=WRAPPED),
     Route("/fail", lambda _: 1 / 0),
 ]
 app = Starlette(routes=routes, lifespan=lifespan)

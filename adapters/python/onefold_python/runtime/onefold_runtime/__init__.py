@@ -14,13 +14,14 @@ from typing import Any
 from wit_world import exports
 from wit_world.imports.types import IncomingRequest, ResponseOutparam
 
-from . import asgi, library, wsgi
+from . import asgi, library, threads, wsgi
 from .exchange import Exchange
 
 DEFAULT_APPLICATION = "app:app"
 SEARCH_PATH = ["/", "/packages"]
 
 library.embed()
+threads.replace()
 
 serve: Callable[[Exchange], None]
 

@@ -1,6 +1,7 @@
 """The server's side of ASGI 3, for HTTP and lifespan."""
 
 import asyncio
+import gc
 import inspect
 import sys
 from collections.abc import Awaitable, Callable
@@ -16,6 +17,7 @@ Application = Callable[..., Awaitable[None]]
 # From 2.4 on, Starlette no longer listens for a client that leaves a silent stream.
 VERSIONS = {"version": "3.0", "spec_version": "2.3"}
 PIECE_BYTES = 256 << 10
+CLEANUP_SECONDS = 0.001
 
 
 def is_asgi(application: Any) -> bool:
@@ -130,6 +132,13 @@ class Server:
             raise RuntimeError(answer.result().get("message", "").strip() or "its lifespan failed")
 
     def serve(self, exchange: Exchange) -> None:
+        self.call_application(exchange)
+        if not waiting.has_client() and not waiting.is_stopped():
+            # A generator that was left at its `yield` holds its locks until it is collected.
+            gc.collect()
+            self.loop.run_until_complete(asyncio.sleep(CLEANUP_SECONDS))
+
+    def call_application(self, exchange: Exchange) -> None:
         headers = [("host", exchange.authority.encode()), *exchange.headers]
         scope = {
             "type": "http",
