@@ -123,7 +123,7 @@ fn groups_without_a_majority_are_revived_while_the_rest_serves() {
         "onefold kv keyspace create safe --replicas 5; onefold kv --keyspace safe put a 1",
     );
     refuses(&cluster, here, "onefold kv keyspace set safe --replicas 4", "3, 5, 7 or 9");
-    wait_until(&mut cluster, here, "[ $(onefold node list | grep -c 'group 17') = 5 ]");
+    wait_until(&mut cluster, here, "[ $(onefold node list | grep -cw safe) = 5 ]");
     assert_eq!(nodes_survived(&cluster), 1, "its chunks survive two nodes, and its metadata one");
 
     let holders = numbers(&json(&cluster, &["fs", "groups"])[1]["nodes"]);
