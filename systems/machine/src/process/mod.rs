@@ -143,8 +143,9 @@ impl Process for WasiProcess {
         system.outside.version2 = Some(Version2::default());
         let now_ns = time_ms.saturating_mul(1_000_000);
         system.files.set_limit(room);
-        system.files.release_locks(now_ns);
         let imported = files.map_or(Ok(()), |files| system.files.import(files, now_ns));
+        // A copy of a database may have brought its lock along.
+        system.files.release_locks(now_ns);
         // The program's first call would be charged for it on this replica, but not on one that has restored an image.
         system.files.take_work();
         imported

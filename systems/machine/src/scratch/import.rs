@@ -53,15 +53,26 @@ impl Scratch {
             next.insert(path.clone(), hash);
         }
         self.remove_outdated(&former, &next, now_ns);
+        let mut own = Vec::new();
         for (path, content) in &set.entries {
-            if let FileContent::Part { bytes, .. } = content {
-                if self.needs_update(path, former.get(path).copied().flatten(), next[path])? {
-                    self.put(path, bytes, now_ns).map_err(|error| refusal(path, error))?;
+            let before = former.get(path).copied();
+            let written = match content {
+                FileContent::Part { bytes, .. } => {
+                    let is_due = self.needs_update(path, before.flatten(), next[path])?;
+                    is_due.then(|| self.put(path, bytes, now_ns))
                 }
-            } else if self.kind_at(path) != Some(FileKind::Directory) {
-                let made = self.create_directory(InodeId::ROOT, path, now_ns);
-                made.map_err(|error| refusal(path, error))?;
+                _ if self.kind_at(path) == Some(FileKind::Directory) => None,
+                _ => Some(self.create_directory(InodeId::ROOT, path, now_ns)),
+            };
+            match written {
+                Some(written) => written.map_err(|error| refusal(path, error))?,
+                None if before != Some(next[path]) => own.push(path),
+                None => {}
             }
+        }
+        // What the program has made stays its own, also if a copy of it comes.
+        for path in own {
+            next.remove(path);
         }
         let manifest = postcard::to_allocvec(&next).expect("plain data always serializes");
         self.put(MANIFEST, &manifest, now_ns).map_err(|error| refusal(MANIFEST, error))
@@ -167,6 +178,16 @@ mod tests {
         assert_eq!(found, set(&[&[("", "")], &files[..], &[("tmp", "")]].concat()).entries);
         let refusal = scratch.import(&set(&[("db", "a developer's rows")]), 3).unwrap_err();
         assert!(refusal.0.contains("has written \"db\" itself"), "{refusal}");
+    }
+
+    #[test]
+    fn the_programs_file_outlasts_a_set_that_had_a_copy_of_it() {
+        let mut scratch = Scratch::default();
+        scratch.put("upload", b"photo", 0).unwrap();
+        let before = exported(&mut scratch);
+        scratch.import(&set(&[("tmp", ""), ("upload", "photo")]), 1).unwrap();
+        scratch.import(&set(&[]), 2).unwrap();
+        assert_eq!(exported(&mut scratch), before);
     }
 
     #[test]

@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import os
 import sqlite3
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -107,6 +108,7 @@ def password_hash():
 
 @app.get("/concurrent")
 def concurrent():
+    assert not threading.Event().wait(0.01)
     with ThreadPoolExecutor() as pool:
         return asyncio.run(asyncio.sleep(0.01, "".join(pool.map(str, range(3)))))
 
