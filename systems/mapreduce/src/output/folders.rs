@@ -34,7 +34,7 @@ pub(crate) fn renames(manifest: &[u8], temporary: &str, name: &str) -> Vec<(Stri
     String::from_utf8_lossy(manifest).lines().take(FOLDERS_MAX).enumerate().map(rename).collect()
 }
 
-/// Tells the end of a load which of its partition columns are among these `numbers`.
+/// Stores which partition columns of a load are numeric, for its commit. `numbers` names all numeric columns.
 pub(crate) fn store_numeric_columns<'a>(
     attempt: &Attempt,
     files: &dyn TaskFiles,

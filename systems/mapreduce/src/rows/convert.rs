@@ -46,7 +46,7 @@ pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<Ar
     Ok(target.to_array())
 }
 
-/// The same array, with each duration that has a finer unit in `to` counted in that.
+/// Converts the durations within an array to the units of `to`, where those are finer.
 fn in_units_of(array: &ArrayRef, from: &Column, to: &Column) -> Result<ArrayRef, String> {
     if let (Some(digits), Some(more)) = (from.duration_digits, to.duration_digits)
         && digits < more

@@ -6,8 +6,8 @@ use arrow_schema::{DataType, TimeUnit};
 use parquet::arrow::parquet_to_arrow_schema;
 use parquet::file::metadata::FileMetaData;
 
-/// For each leaf that is one, the digits that its unit has behind the second. Their values can be read without Arrow's
-/// schema, so one that is damaged names none.
+/// The unit of each leaf that is a duration, as its digits behind the second. Values can be read without Arrow's
+/// schema, so a damaged schema only means that no leaf is a duration.
 pub(super) fn of_leaves(file: &FileMetaData) -> Vec<Option<u8>> {
     let read = || parquet_to_arrow_schema(file.schema_descr(), file.key_value_metadata());
     let Ok(Ok(schema)) = catch_unwind(AssertUnwindSafe(read)) else { return Vec::new() };
