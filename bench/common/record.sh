@@ -5,6 +5,7 @@
 # BENCH_NAME       the name of the result (default: the date and the measurement)
 # BENCH_ONEFOLD    the product's program, if it is not to be built here
 # BENCH_EXTRA      further arguments for the one program that is named
+# BENCH_BUSY       on a machine that is not idle: "mark" the result (default), or "refuse" to measure
 root=$(cd ../.. && pwd)
 results=${BENCH_RESULTS:-$root/target/measurements}
 data=${BENCH_DATA_DIR:-${TMPDIR:-/tmp}}
@@ -24,20 +25,54 @@ header() {
   echo "load average at the start: $(cut -d' ' -f1-3 /proc/loadavg)"
 }
 
+# Hundredths of a core that programs take now. The kernel's time is left out, since it may still be
+# cleaning up after the last measurement.
+busy_percent() {
+  local before
+  before=$(awk '/^cpu / {print $2 + $3}' /proc/stat)
+  sleep 1
+  echo $(($(awk '/^cpu / {print $2 + $3}' /proc/stat) - before))
+}
+
+# Says so if the machine is not idle in any of so many seconds. The report looks for this line.
+busy_line() {
+  local moment=$1 seconds=$2 percent
+  while ((seconds-- > 0)); do
+    percent=$(busy_percent)
+    [ "$percent" -gt 10 ] || return 0
+  done
+  echo "NOT IDLE: other programs took $percent % of a core at the $moment"
+}
+
+# Whether the arguments for the program turn TLS off.
+is_plain() { [[ " $extra " == *" --plain "* ]]; }
+
 # Runs one program with its header into a file, and shows it. A run that fails replaces no earlier result.
 record() {
   local name=$1
   shift
-  local file
+  local file busy
+  if [ "${BENCH_BUSY:-mark}" = refuse ]; then
+    busy=$(busy_line start 60)
+    [ -z "$busy" ] || { echo "$busy; end them, or set BENCH_BUSY=mark" >&2; return 1; }
+  else
+    busy=$(busy_line start 2)
+  fi
   file="$results/${BENCH_NAME:-$(date -u +%Y-%m-%d-%H%M)-$name}.txt"
-  { header "$name"; [ -z "${note:-}" ] || echo "$note"; echo "command: $*"; echo; "$@"; } |
+  {
+    header "$name"
+    [ -z "$busy" ] || echo "$busy"
+    [ -z "${note:-}" ] || echo "$note"
+    printf 'command: %s\n\n' "$*"
+    "$@" && busy_line end 2
+  } |
     sed -u "s#$root/##g; s#$(target)#target#g; s#$cache/##g; /^command:/s# /[^ ]*/bin/# #g" | tee "$file.partial"
   mv "$file.partial" "$file"
   echo "kept in $file"
 }
 
 # All at once: the same features, so the same builds, whichever program is asked for.
-build() { cargo build --release --quiet; }
+build() { cargo build --release --quiet --workspace; }
 target() { cargo metadata --format-version 1 --no-deps | grep -o '"target_directory":"[^"]*"' | cut -d'"' -f4; }
 
 # The product's program, built unless one is named.
