@@ -24,6 +24,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import certificates
+from certificates import Certificates
+
 MEMBERS = 3
 WRITERS = 16
 PATIENCE_SECONDS = 120
@@ -32,6 +35,8 @@ PODS = "/api/v1/namespaces/default/pods"
 MAPS = "/api/v1/namespaces/default/configmaps"
 # A kubelet renews its lease so often.
 RENEWAL_SECONDS = 10
+# The file from which Onefold derives its authority.
+AUTHORITY_KEY = "authority.key"
 
 Process = subprocess.Popen[bytes]
 
@@ -56,20 +61,81 @@ def running(command: list[str], log: Path) -> Iterator[Process]:
             process.kill()
 
 
-def member_command(
-    program: str, is_etcd: bool, at: int, addresses: list[str], data: Path
-) -> list[str]:
-    """Everything as by default but the addresses."""
-    peers, (client, s3, probes) = addresses[:MEMBERS], addresses[MEMBERS + at :: MEMBERS]
-    if not is_etcd:
-        flags = f"start --listen {peers[at]} --join {','.join(peers)} --etcd-listen {client}"
-        flags += f" --s3-listen {s3} --http-listen {probes} --no-initial-s3-key"
-    else:
-        cluster = ",".join(f"m{number}=http://{peer}" for number, peer in enumerate(peers))
-        flags = f"--name m{at} --initial-cluster {cluster} --listen-peer-urls http://{peers[at]}"
-        flags += f" --initial-advertise-peer-urls http://{peers[at]}"
-        flags += f" --listen-client-urls http://{client} --advertise-client-urls http://{client}"
-    return [program, *flags.split(), "--data-dir", str(data)]
+@dataclass(frozen=True)
+class Store:
+    """Three members, with everything as by default but the addresses and TLS."""
+
+    program: str
+    is_etcd: bool
+    folder: Path
+    # What clients show and trust, if there is TLS. The members of etcd use the same.
+    tls: Certificates | None
+    addresses: list[str] = field(default_factory=lambda: free_addresses(4 * MEMBERS))
+
+    def clients(self) -> list[str]:
+        return self.addresses[MEMBERS : 2 * MEMBERS]
+
+    def other_addresses(self, at: int) -> list[str]:
+        return self.addresses[2 * MEMBERS + at :: MEMBERS]
+
+    def command(self, at: int) -> list[str]:
+        flags = self.etcd_flags(at) if self.is_etcd else self.onefold_flags(at)
+        # A node would put its login into the user's own settings.
+        variables = [f"XDG_{kind}_HOME={self.folder}" for kind in ("CONFIG", "CACHE")]
+        return ["env", *variables, self.program, *flags, f"--data-dir={self.folder}/{at}"]
+
+    def onefold_flags(self, at: int) -> list[str]:
+        peers = self.addresses[:MEMBERS]
+        s3, probes = self.other_addresses(at)
+        flags = ["start", f"--listen={peers[at]}", f"--join={','.join(peers)}"]
+        flags += [f"--etcd-listen={self.clients()[at]}", f"--s3-listen={s3}"]
+        flags += [f"--http-listen={probes}", "--no-initial-s3-key"]
+        if self.tls:
+            flags += ["--tls", f"--authority-key-file={self.folder / AUTHORITY_KEY}"]
+        return flags
+
+    def etcd_flags(self, at: int) -> list[str]:
+        peers = [url(peer, self.tls) for peer in self.addresses[:MEMBERS]]
+        client = url(self.clients()[at], self.tls)
+        cluster = ",".join(f"m{number}={peer}" for number, peer in enumerate(peers))
+        flags = [f"--name=m{at}", f"--initial-cluster={cluster}"]
+        flags += [f"--listen-peer-urls={peers[at]}", f"--initial-advertise-peer-urls={peers[at]}"]
+        flags += [f"--listen-client-urls={client}", f"--advertise-client-urls={client}"]
+        if self.tls:
+            for prefix in ("--", "--peer-"):
+                flags.append(f"{prefix}client-cert-auth")
+                flags.append(f"{prefix}trusted-ca-file={self.tls.authority}")
+                flags.append(f"{prefix}cert-file={self.tls.certificate}")
+                flags.append(f"{prefix}key-file={self.tls.key}")
+            # On a port that has TLS and also HTTP, gRPC would run on Go's slower HTTP server.
+            flags.append(f"--listen-client-http-urls={self.http_url(at)}")
+        return flags
+
+    def http_url(self, at: int) -> str:
+        is_apart = self.is_etcd and self.tls
+        return url(self.other_addresses(at)[0] if is_apart else self.clients()[at], self.tls)
+
+    def leads(self, at: int) -> bool:
+        https = urllib.request.HTTPSHandler(context=self.tls.client_context() if self.tls else None)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
+        with opener.open(f"{self.http_url(at)}/v3/maintenance/status", b"{}", timeout=5) as answer:
+            status = json.load(answer)
+        return bool(status.get("leader") == status["header"]["member_id"])
+
+
+def url(address: str, tls: Certificates | None) -> str:
+    return f"{'https' if tls else 'http'}://{address}"
+
+
+def create_rsa_key(file: Path) -> None:
+    subprocess.run(["openssl", "genrsa", "-out", file], check=True, capture_output=True)
+
+
+def prepare_tls(is_etcd: bool, folder: Path) -> Certificates:
+    if is_etcd:
+        return certificates.create(folder)
+    create_rsa_key(folder / AUTHORITY_KEY)
+    return certificates.of_onefold(folder / "0")
 
 
 def eventually(what: str, look: Callable[[], bool]) -> None:
@@ -80,13 +146,6 @@ def eventually(what: str, look: Callable[[], bool]) -> None:
                 return
         time.sleep(0.2)
     raise SystemExit(f"no {what} within {PATIENCE_SECONDS} s")
-
-
-def leads(client: str) -> bool:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{client}/v3/maintenance/status", b"{}", timeout=5) as answer:
-        status = json.load(answer)
-    return bool(status.get("leader") == status["header"]["member_id"])
 
 
 def cpu_seconds(process: Process) -> float:
@@ -155,12 +214,18 @@ def pod(number: int) -> dict[str, Any]:
     return named(number, spec={"containers": [container]})
 
 
-def start_api(stack: contextlib.ExitStack, program: str, clients: list[str], folder: Path) -> Api:
+def start_api(
+    stack: contextlib.ExitStack,
+    program: str,
+    clients: list[str],
+    folder: Path,
+    tls: Certificates | None = None,
+) -> Api:
     (address,), key = free_addresses(1), folder / "accounts.key"
-    subprocess.run(["openssl", "genrsa", "-out", key], check=True, capture_output=True)
+    create_rsa_key(key)
     (folder / "tokens").write_text("token,tester,1,system:masters\n")
     flags = {
-        "etcd-servers": ",".join(f"http://{client}" for client in clients),
+        "etcd-servers": ",".join(url(client, tls) for client in clients),
         "cert-dir": folder,
         "bind-address": "127.0.0.1",
         "advertise-address": "127.0.0.1",
@@ -172,6 +237,10 @@ def start_api(stack: contextlib.ExitStack, program: str, clients: list[str], fol
         "service-account-key-file": key,
         "service-account-signing-key-file": key,
     }
+    if tls:
+        flags["etcd-cafile"] = tls.authority
+        flags["etcd-certfile"] = tls.certificate
+        flags["etcd-keyfile"] = tls.key
     stack.enter_context(
         running([program, *(f"--{k}={v}" for k, v in flags.items())], folder / "api.log")
     )
@@ -186,17 +255,14 @@ def start_api(stack: contextlib.ExitStack, program: str, clients: list[str], fol
 def turn(program: str, is_etcd: bool, options: argparse.Namespace) -> dict[str, float]:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.data_dir)))
-        addresses = free_addresses(4 * MEMBERS)
-        clients = addresses[MEMBERS : 2 * MEMBERS]
-        commands = [
-            member_command(program, is_etcd, at, addresses, folder / str(at))
+        tls = None if options.plain else prepare_tls(is_etcd, folder)
+        store = Store(program, is_etcd, folder, tls)
+        members = [
+            stack.enter_context(running(store.command(at), folder / f"{at}.log"))
             for at in range(MEMBERS)
         ]
-        members = [
-            stack.enter_context(running(it, folder / f"{at}.log")) for at, it in enumerate(commands)
-        ]
-        eventually("leader", lambda: any([leads(client) for client in clients]))
-        api = start_api(stack, options.apiserver, clients, folder)
+        eventually("leader", lambda: any([store.leads(at) for at in range(MEMBERS)]))
+        api = start_api(stack, options.apiserver, store.clients(), folder, tls)
         filling, beside, maps = Writes(api), Writes(api), Writes(api)
         before = sum(map(cpu_seconds, members))
         filling.create(
@@ -204,7 +270,7 @@ def turn(program: str, is_etcd: bool, options: argparse.Namespace) -> dict[str, 
         )
         filling.create(PODS, options.pods, pod)
         cpu = sum(map(cpu_seconds, members)) - before
-        leader = next(member for member, client in zip(members, clients) if leads(client))
+        leader = next(member for at, member in enumerate(members) if store.leads(at))
 
         def config_map(number: int) -> dict[str, Any]:
             if number == options.maps // 4:
@@ -240,7 +306,9 @@ def main() -> None:
         parser.add_argument(f"--{name}", required=True)
     for name, default in (("nodes", 5000), ("pods", 1000), ("maps", 2000), ("rounds", 5)):
         parser.add_argument(f"--{name}", type=int, default=default)
+    parser.add_argument("--plain", action="store_true", help="no TLS at the stores")
     options = parser.parse_args()
+    print(certificates.describe(options.plain))
     for program in (options.apiserver, options.etcd):
         print(subprocess.check_output([program, "--version"], text=True).splitlines()[0])
     print(

@@ -5,6 +5,8 @@
 #
 #   bench/kv/run.sh [puts|updates|costs|applying|ranges|mixed|offered|keyspaces|watch|relayed|lease|lists|memory|kubernetes|all]...
 #
+# All connections have TLS. With --plain in BENCH_EXTRA none has, and ZooKeeper is measured too.
+#
 # BENCH_ETCD_VERSION   the etcd to build from Go's module proxy (default: v3.7.3), "none" for the system's
 # BENCH_APISERVER      a kube-apiserver, for `kubernetes` (default: the one on the path)
 #
@@ -35,7 +37,7 @@ measure() {
   local name=$1 servers=() program jar
   if [ "$name" = kubernetes ]; then
     program=${BENCH_APISERVER:-$(command -v kube-apiserver)} || { echo "no kube-apiserver; it is left out" >&2; return; }
-    record kv-kubernetes python3 -B kubernetes.py --apiserver "$program" --onefold "$(onefold_program)" \
+    PYTHONPATH=../common record kv-kubernetes python3 -B kubernetes.py --apiserver "$program" --onefold "$(onefold_program)" \
       --etcd "$(current_etcd)" --data-dir "$data" $extra
     return
   fi
@@ -43,8 +45,10 @@ measure() {
   servers=(--onefold "$(onefold_program)")
   program=$(current_etcd)
   [ -z "$program" ] || servers+=(--etcd "$program")
-  jar=$(zookeeper_jar)
-  [ -z "$jar" ] || servers+=(--zookeeper "$jar")
+  if is_plain; then
+    jar=$(zookeeper_jar)
+    [ -z "$jar" ] || servers+=(--zookeeper "$jar")
+  fi
   record "kv-$name" "$(target)/release/onefold-bench-kv" "$name" --data-dir "$data" \
     "${servers[@]}" $extra
 }

@@ -4,6 +4,8 @@
 #
 #   bench/s3/run.sh [small|listing|large|downloads|all]...
 #
+# All connections have TLS. With --plain in BENCH_EXTRA none has, and Ceph is measured too.
+#
 # BENCH_CEPH                "none" leaves Ceph out
 # BENCH_MINIO_VERSION       the MinIO to build from Go's module proxy, "none" for none
 # BENCH_SEAWEEDFS_VERSION   the same for SeaweedFS
@@ -36,7 +38,7 @@ measure() {
   fi
   build
   servers=(--onefold "$(onefold_program)")
-  if has_ceph; then
+  if is_plain && has_ceph; then
     note="$(ceph --version)"
     servers+=(--ceph)
   else

@@ -6,11 +6,12 @@ use anyhow::Result;
 use prost::Message;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 
 use crate::status::MemberStatus;
+use crate::tls::{TlsClient, grpc_endpoint};
 
 /// Fields and numbers of `etcdserverpb.PutRequest`.
 #[derive(Clone, PartialEq, Message)]
@@ -52,8 +53,8 @@ pub struct EtcdClient {
 
 impl EtcdClient {
     /// Every attempt, to connect or to call, ends after `timeout`.
-    pub fn new(address: &str, timeout: Duration) -> Result<Self> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))?
+    pub fn new(address: &str, tls: Option<&TlsClient>, timeout: Duration) -> Result<Self> {
+        let endpoint = grpc_endpoint(address, tls)?
             .connect_timeout(timeout)
             .timeout(timeout)
             .tcp_nodelay(true);

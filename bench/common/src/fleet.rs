@@ -1,13 +1,16 @@
 //! Connections to servers, driven by one thread.
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{self, BufRead, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::event::{Timespec, epoll};
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
+use rustls::ClientConnection;
+
+use crate::tls::TlsClient;
 
 /// A client's side of one connection: bytes in, bytes out, no socket of its own.
 pub trait Protocol {
@@ -45,11 +48,54 @@ pub const TURN_MAX: Duration = Duration::from_millis(20);
 
 struct Link<W> {
     socket: TcpStream,
+    tls: Option<ClientConnection>,
     wire: W,
     /// Whether it stands in the list of those with something to write.
     is_dirty: bool,
     /// Whether the socket takes no more for now.
     is_blocked: bool,
+}
+
+impl<W: Protocol> Link<W> {
+    /// Hands bytes from the socket to the protocol.
+    fn receive(&mut self, mut bytes: &[u8], on: &mut impl FnMut(u32, Event<'_>)) -> Result<()> {
+        let Some(tls) = &mut self.tls else { return self.wire.receive(bytes, on) };
+        while !bytes.is_empty() {
+            ensure!(tls.read_tls(&mut bytes)? > 0, "the server closed a connection");
+            let mut unread = tls.process_new_packets()?.plaintext_bytes_to_read();
+            let mut reader = tls.reader();
+            while unread > 0 {
+                // Each record is handled where it was decrypted.
+                let record = reader.fill_buf()?;
+                let length = record.len();
+                self.wire.receive(record, on)?;
+                reader.consume(length);
+                unread -= length;
+            }
+        }
+        Ok(())
+    }
+
+    fn has_output(&mut self) -> bool {
+        !self.wire.out().is_empty() || self.tls.as_ref().is_some_and(|tls| tls.wants_write())
+    }
+
+    /// Writes until nothing is left, or the socket would block.
+    fn send(&mut self) -> io::Result<()> {
+        let out = self.wire.out();
+        if let Some(tls) = &mut self.tls {
+            tls.writer().write_all(out)?;
+            out.clear();
+            while tls.wants_write() {
+                tls.write_tls(&mut self.socket)?;
+            }
+        }
+        while !out.is_empty() {
+            let length = self.socket.write(out)?;
+            out.drain(..length);
+        }
+        Ok(())
+    }
 }
 
 /// All connections of a run.
@@ -62,23 +108,40 @@ pub struct Fleet<W> {
 }
 
 impl<W: Protocol> Fleet<W> {
-    /// Connects to one address after the other.
+    /// Connects to one address after the other, without TLS.
     ///
     /// # Errors
     ///
     /// A server cannot be reached.
     pub fn connect<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Self> {
+        Self::connect_with(None, addresses)
+    }
+
+    /// As [`Self::connect`], with TLS if there are settings for it. All handshakes are over after it.
+    ///
+    /// # Errors
+    ///
+    /// A server cannot be reached, or a handshake fails.
+    pub fn connect_with<'a>(
+        tls: Option<&TlsClient>,
+        addresses: impl Iterator<Item = &'a str>,
+    ) -> Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let mut links = Vec::new();
         for address in addresses {
-            let socket = TcpStream::connect(address)
+            let mut socket = TcpStream::connect(address)
                 .with_context(|| format!("{address} cannot be reached"))?;
             socket.set_nodelay(true)?;
+            let mut tls = tls.map(|tls| tls.handshake(&mut socket)).transpose()?;
+            if let Some(tls) = &mut tls {
+                // The requests under way bound what waits in it.
+                tls.set_buffer_limit(None);
+            }
             socket.set_nonblocking(true)?;
             let data = epoll::EventData::new_u64(links.len() as u64);
             epoll::add(&epoll, &socket, data, epoll::EventFlags::IN)?;
             let wire = W::new(address);
-            links.push(Link { socket, wire, is_dirty: true, is_blocked: false });
+            links.push(Link { socket, tls, wire, is_dirty: true, is_blocked: false });
         }
         let dirty = (0..links.len()).collect();
         let events = Vec::with_capacity(EVENTS_MAX);
@@ -153,36 +216,25 @@ impl<W: Protocol> Fleet<W> {
             Ok(0) => bail!("the server closed a connection"),
             Ok(length) => {
                 let bytes = &self.buffer[..length];
-                link.wire.receive(bytes, &mut |token, event| on(at, token, event))?;
+                link.receive(bytes, &mut |token, event| on(at, token, event))?;
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Err(error) => return Err(error).context("a connection broke"),
         }
-        if !link.wire.out().is_empty() {
+        if link.has_output() {
             self.mark(at);
         }
         Ok(())
     }
 
     fn write(&mut self, at: usize) -> Result<()> {
-        let Link { socket, wire, is_blocked, .. } = &mut self.links[at];
-        let out = wire.out();
-        let mut written = 0;
-        while written < out.len() {
-            match socket.write(&out[written..]) {
-                Ok(length) => written += length,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    *is_blocked = true;
-                    break;
-                }
-                Err(error) => return Err(error).context("a connection broke"),
+        match self.links[at].send() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                self.links[at].is_blocked = true;
+                self.interest(at, epoll::EventFlags::IN | epoll::EventFlags::OUT)
             }
+            sent => sent.context("a connection broke"),
         }
-        out.drain(..written);
-        if *is_blocked {
-            self.interest(at, epoll::EventFlags::IN | epoll::EventFlags::OUT)?;
-        }
-        Ok(())
     }
 
     fn interest(&self, at: usize, flags: epoll::EventFlags) -> Result<()> {

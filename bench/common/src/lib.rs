@@ -10,6 +10,7 @@ pub mod process;
 pub mod report;
 pub mod statistics;
 pub mod status;
+pub mod tls;
 pub mod turns;
 
 use std::net::TcpListener;

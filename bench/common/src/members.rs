@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use crate::etcd_client::EtcdClient;
 use crate::status::{MemberStatus, zookeeper_status};
+use crate::tls::{Certificates, TlsClient, Transport, create_authority_key};
 use crate::{NODES, free_addresses, process};
 
 /// Longest wait for a cluster or a member to be ready.
@@ -21,6 +22,8 @@ const STATUS_MAX: Duration = Duration::from_secs(1);
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// A restarted member has caught up when it is at most this many entries behind the leader.
 const CAUGHT_UP_ENTRIES: u64 = 1000;
+/// In the members' folder: the key from which Onefold derives its authority.
+const AUTHORITY_KEY: &str = "authority.key";
 
 /// Whose members they are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +38,10 @@ pub struct Members {
     kind: Kind,
     program: PathBuf,
     folder: TempDir,
+    transport: Transport,
+    /// With TLS: what clients show and trust. The members of etcd use the same.
+    certificates: Option<Certificates>,
+    tls: Option<TlsClient>,
     peers: Vec<String>,
     clients: Vec<String>,
     /// Two for each member that clients do not ask but that must not collide.
@@ -50,31 +57,70 @@ impl Members {
     ///
     /// # Errors
     ///
-    /// A member cannot be started, or there is no leader for long.
-    pub async fn start(kind: Kind, program: &Path, below: &Path) -> Result<Self> {
+    /// A member cannot be started, or there is no leader for long. ZooKeeper is refused with TLS.
+    pub async fn start(
+        kind: Kind,
+        program: &Path,
+        below: &Path,
+        transport: Transport,
+    ) -> Result<Self> {
+        let has_tls = transport == Transport::Tls;
+        ensure!(!has_tls || kind != Kind::ZooKeeper, "ZooKeeper is measured only with --plain");
         let folder = tempfile::Builder::new().prefix("onefold-bench-").tempdir_in(below)?;
         let mut addresses = free_addresses(4 * NODES)?;
         let others = addresses.split_off(2 * NODES);
         let clients = addresses.split_off(NODES);
-        let status = clients
-            .iter()
-            .map(|address| EtcdClient::new(address, STATUS_MAX))
-            .collect::<Result<_>>();
         let mut members = Self {
             kind,
             program: program.to_owned(),
             folder,
+            transport,
+            certificates: None,
+            tls: None,
             peers: addresses,
             clients,
             others,
             processes: (0..NODES).map(|_| None).collect(),
-            status: status?,
+            status: Vec::new(),
         };
+        if has_tls {
+            members.certificates = Some(members.prepare_certificates()?);
+        }
         for at in 0..NODES {
             members.start_member(at)?;
         }
+        members.tls = members.wait_for_certificates().await?;
+        for address in &members.clients {
+            members.status.push(EtcdClient::new(address, members.tls.as_ref(), STATUS_MAX)?);
+        }
         members.wait_for_leader().await?;
         Ok(members)
+    }
+
+    fn prepare_certificates(&self) -> Result<Certificates> {
+        if self.kind != Kind::Onefold {
+            return Certificates::create(self.folder());
+        }
+        create_authority_key(&self.folder().join(AUTHORITY_KEY))?;
+        Ok(Certificates::of_onefold(&self.member_folder(0).join("data")))
+    }
+
+    /// Onefold writes its certificates while it starts.
+    async fn wait_for_certificates(&self) -> Result<Option<TlsClient>> {
+        let Some(certificates) = &self.certificates else { return Ok(None) };
+        let start = Instant::now();
+        loop {
+            match TlsClient::for_grpc(certificates) {
+                Ok(client) => return Ok(Some(client)),
+                Err(_) if start.elapsed() < READY_MAX => sleep(LOOK_INTERVAL).await,
+                Err(error) => bail!("no certificates: {error}; {}", self.last_words()),
+            }
+        }
+    }
+
+    /// The settings of their clients, if they have TLS.
+    pub fn tls(&self) -> Option<&TlsClient> {
+        self.tls.as_ref()
     }
 
     /// The program that they run.
@@ -111,7 +157,7 @@ impl Members {
         Ok(())
     }
 
-    /// `onefold start`, everything as by default but the addresses.
+    /// `onefold start`, everything as by default but the addresses and TLS.
     fn onefold(&self, at: usize, folder: &Path) -> Command {
         let mut command = Command::new(&self.program);
         command
@@ -125,14 +171,20 @@ impl Members {
             .args(["--http-listen", &self.others[2 * at + 1]])
             // All are on one host, and each needs a port of its own for each keyspace.
             .args(["--keyspace-port-offset", &at.to_string()])
-            .arg("--no-initial-s3-key");
+            .arg("--no-initial-s3-key")
+            // A node would put its login into the user's own settings.
+            .envs(["XDG_CONFIG_HOME", "XDG_CACHE_HOME"].map(|name| (name, self.folder())));
+        if self.transport == Transport::Tls {
+            // TLS is the default at any address but loopback.
+            command.args(["--tls", "--authority-key-file"]).arg(self.folder().join(AUTHORITY_KEY));
+        }
         command
     }
 
-    /// `etcd`, everything as by default but the addresses.
+    /// `etcd`, everything as by default but the addresses and TLS.
     fn etcd(&self, at: usize, folder: &Path) -> Command {
         let mut command = Command::new(&self.program);
-        let url = |address: &String| format!("http://{address}");
+        let url = |address: &String| format!("{}://{address}", self.transport.scheme());
         let members: Vec<String> = (1..)
             .zip(&self.peers)
             .map(|(number, peer)| format!("m{number}={}", url(peer)))
@@ -147,6 +199,16 @@ impl Members {
             .args(["--advertise-client-urls", &url(&self.clients[at])])
             .args(["--initial-cluster", &members.join(",")])
             .args(["--initial-cluster-state", "new"]);
+        if let Some(files) = &self.certificates {
+            for prefix in ["--", "--peer-"] {
+                command.arg(format!("{prefix}client-cert-auth"));
+                command.arg(format!("{prefix}trusted-ca-file")).arg(&files.authority);
+                command.arg(format!("{prefix}cert-file")).arg(&files.certificate);
+                command.arg(format!("{prefix}key-file")).arg(&files.key);
+            }
+            // On a port that has TLS and also HTTP, gRPC would run on Go's slower HTTP server.
+            command.args(["--listen-client-http-urls", &url(&self.others[2 * at])]);
+        }
         command
     }
 

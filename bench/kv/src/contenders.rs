@@ -9,6 +9,7 @@ use onefold_bench_common::NODES;
 use onefold_bench_common::fleet::Fleet;
 use onefold_bench_common::members::{Kind, Members};
 use onefold_bench_common::status::zookeeper_version;
+use onefold_bench_common::tls::Transport;
 use onefold_bench_common::turns::count;
 
 use crate::wire::Wire;
@@ -22,9 +23,12 @@ pub(crate) struct Servers {
     /// Programs of etcd, of any versions.
     #[arg(long)]
     etcd: Vec<PathBuf>,
-    /// The jar of ZooKeeper, which `java` runs.
-    #[arg(long)]
+    /// The jar of ZooKeeper, which `java` runs. It is measured only without TLS.
+    #[arg(long, requires = "plain")]
     zookeeper: Option<PathBuf>,
+    /// No TLS, neither for clients nor between the members.
+    #[arg(long)]
+    plain: bool,
     /// Folder on the disk to measure.
     #[arg(long, default_value_os_t = std::env::temp_dir())]
     pub(crate) data_dir: PathBuf,
@@ -47,11 +51,27 @@ impl Servers {
     ///
     /// A program cannot be started or finds no leader.
     pub(crate) async fn start(&self) -> Result<Vec<Contender>> {
+        println!("{}", self.transport());
         let mut contenders = Vec::new();
         for server in self.list().chain(self.zookeeper.as_deref().map(Server::zookeeper)) {
             contenders.push(self.start_one(server).await?);
         }
         Ok(contenders)
+    }
+
+    pub(crate) fn transport(&self) -> Transport {
+        Transport::from_flag(self.plain)
+    }
+
+    /// Starts the first Onefold without TLS, for a load that has no peer.
+    ///
+    /// # Errors
+    ///
+    /// The program cannot be started or finds no leader.
+    pub(crate) async fn start_plain_onefold(&self) -> Result<Members> {
+        println!("{}", Transport::Plain);
+        let program = self.onefold.first().context("a program")?;
+        Members::start(Kind::Onefold, program, &self.data_dir, Transport::Plain).await
     }
 
     /// How clients reach the members, in words.
@@ -64,6 +84,7 @@ impl Servers {
 
     /// As [`Self::start`], but only those that speak the etcd API.
     pub(crate) async fn start_etcd_api(&self) -> Result<Vec<Contender>> {
+        println!("{}", self.transport());
         let mut contenders = Vec::new();
         for server in self.list() {
             contenders.push(self.start_one(server).await?);
@@ -84,7 +105,7 @@ impl Servers {
     ///
     /// A program cannot be started or finds no leader.
     pub(crate) async fn start_one(&self, server: Server<'_>) -> Result<Contender> {
-        let members = Members::start(server.kind, server.program, &self.data_dir)
+        let members = Members::start(server.kind, server.program, &self.data_dir, self.transport())
             .await
             .with_context(|| format!("{} cannot be measured", server.program.display()))?;
         let name = match server.kind {
@@ -136,6 +157,7 @@ impl Contender {
         let leader = self.members.wait_for_leader().await?;
         let connections = self.connections(clients);
         let addresses = self.members.clients();
-        Fleet::connect((0..connections).map(|at| addresses[(leader + at) % NODES].as_str()))
+        let order = (0..connections).map(|at| addresses[(leader + at) % NODES].as_str());
+        Fleet::connect_with(self.members.tls(), order)
     }
 }

@@ -1,4 +1,5 @@
 //! What gRPC costs by itself: a server of tonic, hyper and h2 that answers every put at once.
+//! It never has TLS.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

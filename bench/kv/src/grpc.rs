@@ -87,6 +87,9 @@ pub(crate) struct Connection {
     message: Vec<u8>,
     /// The start of a frame whose rest is yet to come.
     partial: Vec<u8>,
+    /// Buffers of long messages from streams that have ended, at most one for each that was open at
+    /// once. New memory for each would cost this client more than the cipher does.
+    spare: Vec<Vec<u8>>,
     next_stream: u32,
     streams: HashMap<u32, Stream>,
     /// The streams of calls that may send more, by their tokens.
@@ -160,7 +163,7 @@ impl Connection {
             send_window: self.stream_send_window,
             unacknowledged: 0,
             has_message: false,
-            partial: Vec::new(),
+            partial: self.spare.pop().unwrap_or_default(),
         };
         self.streams.insert(id, stream);
         if call == Call::Stream {
@@ -334,7 +337,11 @@ impl Connection {
 
     fn end(&mut self, id: u32, orderly: bool, on: &mut impl FnMut(u32, Event<'_>)) {
         // A stream that is not known any more was ended by the server's first word on it.
-        if let Some(stream) = self.streams.remove(&id) {
+        if let Some(mut stream) = self.streams.remove(&id) {
+            if stream.partial.capacity() > FRAME_BYTES_MAX {
+                stream.partial.clear();
+                self.spare.push(stream.partial);
+            }
             self.open_ended.retain(|_, open| *open != id);
             on(stream.token, Event::End { succeeded: orderly && stream.has_message });
         }
@@ -357,6 +364,7 @@ impl Protocol for Connection {
             out,
             message: Vec::new(),
             partial: Vec::new(),
+            spare: Vec::new(),
             next_stream: 1,
             streams: HashMap::new(),
             open_ended: HashMap::new(),

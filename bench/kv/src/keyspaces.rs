@@ -76,8 +76,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
 
 impl Cluster {
     async fn start(arguments: &Arguments, count: usize) -> Result<Self> {
-        let server = arguments.servers.list().next().context("a program")?;
-        let members = arguments.servers.start_one(server).await?.members;
+        let members = arguments.servers.start_plain_onefold().await?;
         let first = free_ports(count * NODES)?;
         let ports: Vec<u16> = (0..count).map(|at| first + (at * NODES) as u16).collect();
         for (at, port) in ports.iter().enumerate() {

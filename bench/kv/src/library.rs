@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use onefold_bench_common::statistics::{Meter, Outcome};
+use onefold_bench_common::tls::grpc_endpoint;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::task::JoinSet;
@@ -24,7 +25,7 @@ pub(crate) const CONNECTIONS: usize = 32;
 pub(crate) async fn turn(contender: &Contender, load: Load) -> Result<Outcome> {
     let mut channels = Vec::new();
     for address in contender.members.clients().iter().cycle().take(CONNECTIONS) {
-        channels.push(Channel::from_shared(format!("http://{address}"))?.connect().await?);
+        channels.push(grpc_endpoint(address, contender.members.tls())?.connect().await?);
     }
     run(&channels, load, load.warm_up).await?;
     let meter = Meter::start(|| contender.members.cpu_time())?;

@@ -54,6 +54,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
          SIGKILL, to the first linearizable range that is answered",
         arguments.keys, arguments.bytes, arguments.rest, arguments.restarts
     );
+    println!("{}", arguments.servers.transport());
     for server in arguments.servers.list() {
         let mut contender = arguments.servers.start_one(server).await?;
         println!("\n{}", contender.name);
@@ -122,12 +123,12 @@ async fn print_restarts(contender: &mut Contender, arguments: &Arguments) -> Res
             contender.members.start_member(at)?;
         }
         let addresses = contender.members.clients().to_vec();
-        of_all.push(time_to_answer(start, &addresses, arguments)?);
+        of_all.push(time_to_answer(start, contender, &addresses, arguments)?);
         let follower = (contender.members.wait_for_leader().await? + 1) % NODES;
         contender.members.kill_member(follower)?;
         let start = Instant::now();
         contender.members.start_member(follower)?;
-        of_one.push(time_to_answer(start, &addresses[follower..=follower], arguments)?);
+        of_one.push(time_to_answer(start, contender, &addresses[follower..=follower], arguments)?);
         contender.members.wait_for_leader().await?;
     }
     if arguments.restarts > 0 {
@@ -138,9 +139,14 @@ async fn print_restarts(contender: &mut Contender, arguments: &Arguments) -> Res
 }
 
 /// Asks one address after the other until one answers; gives the seconds since the start.
-fn time_to_answer(start: Instant, addresses: &[String], arguments: &Arguments) -> Result<f64> {
+fn time_to_answer(
+    start: Instant,
+    contender: &Contender,
+    addresses: &[String],
+    arguments: &Arguments,
+) -> Result<f64> {
     for address in addresses.iter().cycle() {
-        if answers(address, arguments) {
+        if answers(contender, address, arguments) {
             break;
         }
         ensure!(start.elapsed() < READY_MAX, "no answer within {READY_MAX:?} after a restart");
@@ -150,9 +156,10 @@ fn time_to_answer(start: Instant, addresses: &[String], arguments: &Arguments) -
 }
 
 /// Whether a member answers a linearizable range of a key that is there.
-fn answers(address: &str, arguments: &Arguments) -> bool {
+fn answers(contender: &Contender, address: &str, arguments: &Arguments) -> bool {
     let attempt = || -> Result<bool> {
-        let mut fleet = Fleet::<Connection>::connect(std::iter::once(address))?;
+        let mut fleet =
+            Fleet::<Connection>::connect_with(contender.members.tls(), std::iter::once(address))?;
         let key = load::key(arguments.keys as u32 / 2);
         fleet.wire(0).request(0, Operation::Get { key: &key, serializable: false })?;
         let (start, mut is_over, mut is_whole) = (Instant::now(), false, false);

@@ -68,6 +68,8 @@ const MIXED_GET_PERCENT: u32 = 80;
 /// How long each server meets each kind of operation before it is measured, for the caches and the
 /// compilers that some have.
 const WARMING: Duration = Duration::from_secs(10);
+/// A short look is not warmed for longer than so many of its turns.
+const WARMING_TURNS_MAX: u32 = 3;
 const WARMING_CLIENTS: usize = 256;
 
 const LINEARIZABLE: Action = Action::Get { serializable: false };
@@ -261,7 +263,7 @@ async fn warm<W: Wire>(
     let load = Load::new(arguments.turns, FILLING_CLIENTS, arguments.keys, arguments.bytes);
     load::fill(&mut contender.connect::<W>(FILLING_CLIENTS).await?, load)?;
     let load = Load {
-        duration: WARMING,
+        duration: WARMING.min(WARMING_TURNS_MAX * arguments.turns.duration()),
         ..Load::new(arguments.turns, WARMING_CLIENTS, arguments.keys, arguments.bytes)
     };
     for &action in actions {

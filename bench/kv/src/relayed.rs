@@ -161,8 +161,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
 
 impl Cluster {
     async fn start(arguments: &Arguments) -> Result<Self> {
-        let server = arguments.servers.list().next().context("a program")?;
-        let members = arguments.servers.start_one(server).await?.members;
+        let members = arguments.servers.start_plain_onefold().await?;
         let port = free_ports(NODES + 1)?;
         create_keyspace(&members, "bench", port)?;
         let outsider = Outsider::start(&members)?;

@@ -87,7 +87,8 @@ async fn turn(
     let addresses = contender.members.clients();
     // The writer's first, at the leader.
     let order = (0..=shape.streams()).map(|at| addresses[(leader + at) % NODES].as_str());
-    measure(Fleet::connect(order)?, shape, || contender.members.cpu_time())
+    let fleet = Fleet::connect_with(contender.members.tls(), order)?;
+    measure(fleet, shape, || contender.members.cpu_time())
 }
 
 /// The load of one turn.

@@ -2,15 +2,12 @@
 
 use std::io::{self, BufReader, IoSlice, Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use onefold_bench_common::fleet::{Event, Protocol};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use onefold_bench_common::tls::TlsClient;
+use rustls::StreamOwned;
 
 use crate::signature::{Head, Signer, UNSIGNED};
 
@@ -192,20 +189,6 @@ impl Answer {
     }
 }
 
-/// The settings of a client that trusts the certificate in this file.
-pub(crate) fn trusting(authority: &Path) -> Result<Arc<ClientConfig>> {
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(authority)?)?;
-    #[expect(
-        deprecated,
-        reason = "the provider that Onefold has; aws-lc takes minutes more to build"
-    )]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder =
-        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
-}
-
 trait Socket: Read + Write {}
 
 impl<T: Read + Write> Socket for T {}
@@ -251,15 +234,15 @@ impl Blocking {
     /// # Errors
     ///
     /// The server cannot be reached.
-    pub(crate) fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> Result<Self> {
-        let socket =
+    pub(crate) fn connect(address: &str, tls: Option<&TlsClient>) -> Result<Self> {
+        let mut socket =
             TcpStream::connect(address).with_context(|| format!("{address} cannot be reached"))?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_write_timeout(Some(PATIENCE))?;
         let socket: Box<dyn Socket> = match tls {
-            Some(config) => {
-                let session = ClientConnection::new(config, socket.peer_addr()?.ip().into())?;
+            Some(tls) => {
+                let session = tls.handshake(&mut socket)?;
                 let socket = Buffered(BufReader::with_capacity(TLS_READ_BYTES, socket));
                 Box::new(StreamOwned::new(session, socket))
             }

@@ -5,19 +5,21 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use onefold_bench_common::report::{Page, Table};
-use onefold_bench_common::statistics::Meter;
-use onefold_bench_common::turns::count;
+use onefold_bench_common::statistics::{Meter, Outcome};
+use onefold_bench_common::turns::{Turns, count};
 
+use crate::deferred;
 use crate::servers::{BUCKET, Contender, Servers};
 use crate::small::{Bodies, fill};
 
 #[derive(Args)]
+// A listing reads no data, so the code does not matter.
+#[command(mut_arg("storage", |storage| storage.default_value("copies")))]
 pub(crate) struct Arguments {
     #[command(flatten)]
     servers: Servers,
-    /// How often each server lists all keys.
-    #[arg(long, default_value_t = 5)]
-    rounds: u32,
+    #[command(flatten)]
+    turns: Turns,
     /// Keys in the bucket.
     #[arg(long, default_value = "100000", value_parser = count)]
     keys: usize,
@@ -26,22 +28,30 @@ pub(crate) struct Arguments {
 /// Bytes of an object that is only listed.
 const OBJECT_BYTES: usize = 16;
 
-/// Measures one client that asks for one page of a thousand after the other.
+/// Measures one client that asks for one page of a thousand after the other, and begins
+/// again at the first until the turn is over.
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
+    println!("{}", arguments.turns);
     let contenders = arguments.servers.start()?;
     let bodies = Bodies::new(OBJECT_BYTES);
     for contender in &contenders {
-        fill(contender, &bodies, "listed", arguments.keys as u32)?;
+        fill(contender, &bodies, "listed", 0..arguments.keys as u32)?;
+        deferred::finish(contender)?;
     }
     let title = format!("keys listed, {} in the bucket, times of pages of 1,000", arguments.keys);
     let mut table = Table::new(title);
-    for _ in 0..arguments.rounds {
+    for _ in 0..arguments.turns.rounds {
         for contender in &contenders {
             let meter = Meter::start(|| contender.cpu_time())?;
-            let (keys, micros) = list(contender)?;
-            ensure!(keys == arguments.keys, "{} listed {keys} keys", contender.name);
-            let mut outcome = meter.stop(micros)?;
-            outcome.done = keys as u64;
+            let mut listed = 0;
+            let mut micros = Vec::new();
+            while meter.started().elapsed() < arguments.turns.duration() {
+                let (keys, pages) = list(contender)?;
+                ensure!(keys == arguments.keys, "{} listed {keys} keys", contender.name);
+                listed += keys as u64;
+                micros.extend(pages);
+            }
+            let outcome = Outcome { done: listed, ..meter.stop(micros)? };
             table.add(&contender.name, outcome);
         }
     }

@@ -8,6 +8,7 @@ use std::{fmt, thread};
 
 use anyhow::{Context, Result};
 use onefold_bench_common::process::mib;
+use onefold_bench_common::tls::Transport;
 use onefold_bench_common::{NODES, loopback};
 use onefold_disk::{BufferPool, reopen_direct};
 
@@ -44,16 +45,14 @@ impl Machine {
         self.buffered.max(self.direct) / redundancy
     }
 
-    /// The rate of gets at which sockets alone keep the cores busy, when each byte passes so many.
-    pub(crate) fn get_limit(&self, hops: f64) -> f64 {
-        self.loopback / hops
-    }
-
-    /// What is left of the plaintext rate of so many streams when each byte is encrypted and decrypted on this
-    /// machine, by a thread at each end of each stream.
-    pub(crate) fn tls_limit(&self, plain: f64, streams: usize) -> f64 {
-        let threads = self.cores.min(2 * streams) as f64;
-        1.0 / (1.0 / plain + 2.0 / (self.cipher * threads))
+    /// The rate of gets at which sockets and the cipher alone keep the cores busy, when each byte
+    /// passes so many connections. Both ends of each are on this machine.
+    pub(crate) fn get_limit(&self, hops: f64, transport: Transport) -> f64 {
+        let cipher = match transport {
+            Transport::Tls => 2.0 / (self.cipher * self.cores as f64),
+            Transport::Plain => 0.0,
+        };
+        1.0 / (hops * (1.0 / self.loopback + cipher))
     }
 }
 
@@ -63,7 +62,7 @@ impl fmt::Display for Machine {
         write!(
             f,
             "MiB/s: the disk takes {buffered:.0} buffered and {direct:.0} direct; {AT_ONCE} streams on \
-             loopback {loopback:.0}; OpenSSL's AES-256-GCM {cipher:.0} a core"
+             loopback {loopback:.0}; OpenSSL's AES-128-GCM {cipher:.0} a core"
         )
     }
 }
@@ -88,10 +87,10 @@ fn write_rate(folder: &Path, source: &[u8], bytes: usize, is_direct: bool) -> Re
     Ok(mib((NODES * bytes) as u64) / start.elapsed().as_secs_f64())
 }
 
-/// Of the cipher that the client and Onefold agree on, in records of TLS's size.
+/// Of the cipher that the client offers, in records of TLS's size.
 fn cipher_rate() -> Result<f64> {
     let mut openssl = Command::new("openssl");
-    openssl.args(["speed", "-mr", "-seconds", "1", "-bytes", "16384", "-evp", "aes-256-gcm"]);
+    openssl.args(["speed", "-mr", "-seconds", "1", "-bytes", "16384", "-evp", "aes-128-gcm"]);
     let output = run(openssl, "")?;
     let rate = output.lines().find_map(|line| line.strip_prefix("+F:")?.rsplit(':').next());
     Ok(mib(rate.context("openssl speed names no rate")?.parse::<f64>()? as u64))

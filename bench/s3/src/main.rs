@@ -1,6 +1,7 @@
 //! Measures S3 servers of three nodes side by side, with the same cheap load.
 
 mod ceph;
+mod deferred;
 mod http;
 mod large;
 mod listing;

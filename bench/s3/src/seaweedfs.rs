@@ -4,10 +4,11 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
+use onefold_bench_common::tls::{Certificates, Transport};
 use onefold_bench_common::{NODES, free_addresses};
 
 use crate::processes::{Processes, run};
@@ -27,6 +28,7 @@ const SYNC: &str = "fs.configure -locationPrefix=/buckets/ -fsync -apply\n";
 /// A cluster; dropping it kills it and removes its data.
 pub(crate) struct SeaweedFs {
     pub(crate) processes: Processes,
+    certificates: Option<Certificates>,
     /// Those of all parts of the first node, then of the next.
     ports: Vec<[u16; 2]>,
 }
@@ -42,14 +44,19 @@ impl SeaweedFs {
     /// # Errors
     ///
     /// The program cannot be started, or there is no cluster after a minute.
-    pub(crate) fn start(program: &Path, below: &Path) -> Result<Self> {
+    pub(crate) fn start(program: &Path, below: &Path, transport: Transport) -> Result<Self> {
         let processes = Processes::new("seaweedfs", below)?;
         let ports = free_addresses(2 * PARTS.len() * NODES)?
             .iter()
             .map(|address| Ok(address.parse::<SocketAddr>()?.port()))
             .collect::<Result<Vec<_>>>()?;
         let ports = ports.chunks_exact(2).map(|pair| [pair[0], pair[1]]).collect();
-        let mut seaweedfs = Self { processes, ports };
+        let has_tls = transport == Transport::Tls;
+        let certificates = has_tls.then(|| Certificates::create(processes.folder())).transpose()?;
+        // Also an empty one hides that of the user.
+        let security = certificates.as_ref().map(security_settings).unwrap_or_default();
+        fs::write(processes.folder().join("security.toml"), security)?;
+        let mut seaweedfs = Self { processes, certificates, ports };
         let key = format!(r#"{{"accessKey": "{ACCESS_KEY}", "secretKey": "{SECRET_KEY}"}}"#);
         let user = format!(r#"{{"name": "bench", "credentials": [{key}], "actions": ["Admin"]}}"#);
         let users = format!(r#"{{"identities": [{user}]}}"#);
@@ -63,7 +70,7 @@ impl SeaweedFs {
             seaweedfs.processes.spawn(gateway)?;
         }
         // It waits for a master that leads, and for a filer.
-        let mut shell = Command::new(program);
+        let mut shell = seaweedfs.command(program);
         shell.arg("-logdir").arg(seaweedfs.processes.folder());
         shell.args(["shell", "-master", &seaweedfs.masters()]);
         shell.args(if_known(program, "shell", "-connectTimeout=1m"));
@@ -71,11 +78,18 @@ impl SeaweedFs {
         Ok(seaweedfs)
     }
 
+    /// The program, with the folder of its `security.toml`.
+    fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.arg("-config_dir").arg(self.processes.folder());
+        command
+    }
+
     fn server(&self, program: &Path, node: usize) -> Result<Command> {
         let folder = self.processes.folder();
         let data = folder.join(format!("node-{node}"));
         fs::create_dir(&data)?;
-        let mut command = Command::new(program);
+        let mut command = self.command(program);
         command
             .args(["-logtostderr", "server", "-ip=127.0.0.1", "-filer", "-dir"])
             .arg(data)
@@ -91,7 +105,7 @@ impl SeaweedFs {
 
     fn gateway(&self, program: &Path, node: usize) -> Command {
         let [http, grpc] = self.node_ports(node)[GATEWAY];
-        let mut command = Command::new(program);
+        let mut command = self.command(program);
         command
             .args(["-logtostderr", "s3", "-ip.bind=127.0.0.1", "-config"])
             .arg(self.processes.folder().join("s3.json"))
@@ -102,6 +116,10 @@ impl SeaweedFs {
             // All ask the same one: with one each, some uploads in parts over several gateways fail, as
             // another filer does not know of them yet. Names still go to the filer that has them.
             .args(["-filer", &address(&self.node_ports(0)[FILER])]);
+        if let Some(files) = &self.certificates {
+            // Without `-port.https`, its one port then takes only TLS.
+            command.arg("-cert.file").arg(&files.certificate).arg("-key.file").arg(&files.key);
+        }
         command
     }
 
@@ -119,10 +137,29 @@ impl SeaweedFs {
         self.part_ports(MASTER).map(address).collect::<Vec<_>>().join(",")
     }
 
+    /// The certificate that clients trust, if it has TLS.
+    pub(crate) fn authority(&self) -> Option<PathBuf> {
+        self.certificates.as_ref().map(|files| files.authority.clone())
+    }
+
     /// Where the nodes speak S3.
     pub(crate) fn s3(&self) -> Vec<String> {
         self.part_ports(GATEWAY).map(|[http, _]| format!("127.0.0.1:{http}")).collect()
     }
+}
+
+/// Mutual TLS for gRPC and HTTP of all parts, in the form of `weed scaffold -config=security`.
+fn security_settings(files: &Certificates) -> String {
+    let authority = format!("ca = {:?}\n", files.authority);
+    let identity = format!("cert = {:?}\nkey = {:?}\n", files.certificate, files.key);
+    let mut settings = format!("[grpc]\n{authority}");
+    for part in PARTS.iter().chain(&["client"]) {
+        settings += &format!("[grpc.{part}]\n{identity}");
+    }
+    for part in &PARTS[..GATEWAY] {
+        settings += &format!("[https.{part}]\n{identity}{authority}");
+    }
+    settings + &format!("[https.client]\nenabled = true\n{identity}{authority}")
 }
 
 /// A flag with its value, unless this version's verb does not have it.

@@ -1,5 +1,6 @@
 //! Small objects: clients that put, get, head and delete them, one operation at a time each.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
@@ -13,7 +14,9 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use sha2::{Digest, Sha256};
 
+use crate::deferred;
 use crate::http::Connection;
+use crate::onefold::Variant;
 use crate::servers::{BUCKET, Contender, Servers};
 use crate::signature::{Head, UNSIGNED};
 
@@ -24,7 +27,7 @@ pub(crate) struct Arguments {
     /// Clients, one table each for every action.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64", value_parser = count)]
     clients: Vec<usize>,
-    /// What they do, in this order; deletes are of what was put before.
+    /// What they do, in this order.
     #[arg(long, value_delimiter = ',', default_value = "put,put-signed,get,head,delete")]
     actions: Vec<Action>,
     #[command(flatten)]
@@ -72,6 +75,10 @@ const FILLING_ATTEMPTS: usize = 3;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Failures after which there is nothing to measure.
 const FAILURES_MAX: u64 = 1000;
+/// Objects that are put for a turn of deletes, as a multiple of what it is expected to need.
+const DELETE_RESERVE: f64 = 1.5;
+/// Onefold never packs a smaller object.
+const PACKED_BYTES_MIN: usize = 512;
 /// Of everything random.
 const SEED: u64 = 1;
 /// Different bodies; a server that keeps equal ones once gains nothing from so many.
@@ -79,26 +86,33 @@ const BODIES: usize = 1024;
 
 /// Measures each action by each number of clients.
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
+    ensure!(
+        arguments.bytes >= PACKED_BYTES_MIN
+            || !arguments.servers.storage.contains(&Variant::Packed),
+        "objects of less than {PACKED_BYTES_MIN} bytes are never packed; give more --bytes"
+    );
     println!("objects of {} random bytes; {}", arguments.bytes, arguments.turns);
     limits::print(&arguments.servers.data_dir)?;
     let contenders = arguments.servers.start()?;
     let bodies = Bodies::new(arguments.bytes);
     let mut objects = Vec::new();
     for contender in &contenders {
-        fill(contender, &bodies, "read", arguments.objects as u32)?;
+        fill(contender, &bodies, "read", 0..arguments.objects as u32)?;
+        deferred::finish(contender)?;
         objects.push(Objects { read: arguments.objects as u32, ..Objects::default() });
     }
     let mut page = Page::default();
     for &clients in &arguments.clients {
         for &action in &arguments.actions {
             let mut table = Table::new(format!("{}, {clients} clients", action.name()));
-            for round in 0..arguments.turns.rounds {
+            for _ in 0..arguments.turns.rounds {
                 for (contender, objects) in contenders.iter().zip(&mut objects) {
-                    let left = objects.put - objects.deleted;
-                    let share = left.div_ceil(arguments.turns.rounds - round);
-                    objects.deletable = objects.deleted + share;
-                    let mut clients = Clients::new(contender, &bodies, clients)?;
-                    let outcome = clients.turn(arguments.turns, action, objects)?;
+                    let turn = Turn { contender, bodies: &bodies, clients, turns: arguments.turns };
+                    let outcome = match action {
+                        Action::Put | Action::PutSigned => turn.put(action, objects)?,
+                        Action::Get | Action::Head => turn.measure(action, objects)?,
+                        Action::Delete => turn.delete(objects)?,
+                    };
                     table.add(&contender.name, outcome);
                     tokio::time::sleep(PAUSE).await;
                 }
@@ -108,6 +122,56 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     }
     page.print();
     Ok(())
+}
+
+/// One turn of one server.
+struct Turn<'a> {
+    contender: &'a Contender,
+    bodies: &'a Bodies,
+    clients: usize,
+    turns: Turns,
+}
+
+impl Turn<'_> {
+    fn measure(&self, action: Action, objects: &mut Objects) -> Result<Outcome> {
+        Clients::new(self.contender, self.bodies, self.clients)?.turn(self.turns, action, objects)
+    }
+
+    /// The servers' CPU time includes the work that they put off. That of the warm-up cannot be
+    /// told from the rest, so all of it is divided among all puts.
+    fn put(&self, action: Action, objects: &mut Objects) -> Result<Outcome> {
+        let put_before = objects.put;
+        let cpu_before = self.contender.cpu_time()?;
+        let outcome = self.measure(action, objects)?;
+        let answering = self.contender.cpu_time()? - cpu_before;
+        let all = answering + deferred::finish(self.contender)?;
+        let share = outcome.done as f64 / f64::from(objects.put - put_before);
+        Ok(Outcome { server_cpu: all.mul_f64(share), ..outcome })
+    }
+
+    /// Deletes what was put before. If that runs out, it puts more and begins again.
+    fn delete(&self, objects: &mut Objects) -> Result<Outcome> {
+        let mut wanted = objects.deleted_in_turn.max(FILLING_CLIENTS as u32);
+        loop {
+            let end = objects.deleted + (f64::from(wanted) * DELETE_RESERVE) as u32;
+            if objects.put < end {
+                fill(self.contender, self.bodies, "put", objects.put..end)?;
+                objects.put = end;
+                deferred::finish(self.contender)?;
+            }
+            let before = objects.deleted;
+            let start = Instant::now();
+            let mut outcome = self.measure(Action::Delete, objects)?;
+            let whole = self.turns.warm_up() + self.turns.duration();
+            let share = start.elapsed().div_duration_f64(whole).min(1.0);
+            wanted = (f64::from(objects.deleted - before) / share) as u32;
+            objects.deleted_in_turn = wanted;
+            if outcome.elapsed >= self.turns.duration() {
+                outcome.server_cpu += deferred::finish(self.contender)?;
+                return Ok(outcome);
+            }
+        }
+    }
 }
 
 /// Random bodies with their SHA-256.
@@ -126,15 +190,20 @@ impl Bodies {
     }
 }
 
-/// Puts so many objects whose names start alike.
+/// Puts the objects of these numbers, whose names start alike.
 ///
 /// # Errors
 ///
 /// A connection broke, or puts failed in every attempt.
-pub(crate) fn fill(contender: &Contender, bodies: &Bodies, name: &str, count: u32) -> Result<()> {
+pub(crate) fn fill(
+    contender: &Contender,
+    bodies: &Bodies,
+    name: &str,
+    numbers: Range<u32>,
+) -> Result<()> {
     for _ in 0..FILLING_ATTEMPTS {
         let mut clients = Clients::new(contender, bodies, FILLING_CLIENTS)?;
-        let mut numbers = 0..count;
+        let mut numbers = numbers.clone();
         let next = || Some((Action::Put, name, numbers.next()?));
         clients.run(None, next, |_| {})?;
         if clients.failed == 0 {
@@ -153,9 +222,8 @@ struct Objects {
     /// Put while that was measured, and deleted since.
     put: u32,
     deleted: u32,
-    /// Where this turn's deletes end at the latest: a server that deletes faster than it puts is to have
-    /// as much left for the turns that follow.
-    deletable: u32,
+    /// How many a whole turn of deletes takes, at the rate of the last one.
+    deleted_in_turn: u32,
 }
 
 struct Clients<'a> {
@@ -197,7 +265,7 @@ impl<'a> Clients<'a> {
             Action::Get | Action::Head => {
                 Some((action, "read", random.random_range(0..objects.read)))
             }
-            Action::Delete if objects.deleted == objects.deletable => None,
+            Action::Delete if objects.deleted == objects.put => None,
             Action::Delete => {
                 objects.deleted += 1;
                 Some((action, "put", objects.deleted - 1))

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use onefold_bench_common::NODES;
 use onefold_bench_common::etcd_client::EtcdClient;
 use onefold_bench_common::members::{Kind, Members};
+use onefold_bench_common::tls::Transport;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -63,7 +64,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         [(Kind::Onefold, Some(&arguments.onefold)), (Kind::Etcd, arguments.etcd.as_ref())];
     for (kind, program) in programs {
         if let Some(program) = program {
-            let members = Members::start(kind, program, &arguments.data_dir).await?;
+            let members =
+                Members::start(kind, program, &arguments.data_dir, Transport::Plain).await?;
             contenders.push(Contender { kind, members, gaps: Vec::new() });
         }
     }
@@ -147,7 +149,7 @@ impl Load {
             let timeout = Duration::from_millis(arguments.timeout_ms);
             let clients = addresses
                 .iter()
-                .map(|address| EtcdClient::new(address, timeout))
+                .map(|address| EtcdClient::new(address, None, timeout))
                 .collect::<Result<Vec<_>>>()?;
             let (stop, successes) = (Arc::clone(&stop), Arc::clone(&successes));
             writers.spawn(write(number, clients, stop, successes));
