@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import shutil
 import subprocess
 import tempfile
 import time
@@ -9,12 +10,34 @@ from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
 
+import certificates
 from turns import Cluster
 
 KEY, SECRET = "bench", "bench-secret"
+# Of the ports of S3, above `--port`.
+SOURCE_OFFSET = 50
+TARGET_OFFSET = 2
+# In the run's folder: where MinIO finds its certificate, and the authorities that both programs trust.
+MINIO_CERTIFICATES = "certificates"
+TRUSTED = "trusted.pem"
 
 
-def configure(folder: Path, port: int) -> None:
+def endpoint(given: argparse.Namespace, port_offset: int) -> str:
+    return f"{'http' if given.plain else 'https'}://127.0.0.1:{given.port + port_offset}"
+
+
+def install_certificates(folder: Path) -> None:
+    """Gives MinIO a certificate, and has rclone trust it."""
+    files = certificates.create(folder)
+    installed = folder / MINIO_CERTIFICATES
+    installed.mkdir()
+    shutil.copy(files.certificate, installed / "public.crt")
+    shutil.copy(files.key, installed / "private.key")
+    shutil.copy(files.authority, folder / TRUSTED)
+    os.environ["RCLONE_CA_CERT"] = str(folder / TRUSTED)
+
+
+def configure(folder: Path, given: argparse.Namespace) -> None:
     """Leaves the programs no credentials or endpoints but those of this run."""
     for name in [it for it in os.environ if it.startswith(("AWS_", "RCLONE_", "MINIO_"))]:
         del os.environ[name]
@@ -31,9 +54,9 @@ def configure(folder: Path, port: int) -> None:
     )
     (folder / "rclone.conf").write_text(
         "".join(
-            f"[{name}]\ntype = s3\nprovider = Minio\nendpoint = http://127.0.0.1:{at}\n"
+            f"[{name}]\ntype = s3\nprovider = Minio\nendpoint = {endpoint(given, offset)}\n"
             f"access_key_id = {KEY}\nsecret_access_key = {SECRET}\n"
-            for name, at in [("source", port + 50), ("target", port + 2)]
+            for name, offset in [("source", SOURCE_OFFSET), ("target", TARGET_OFFSET)]
         )
     )
 
@@ -63,13 +86,21 @@ def measure(given: argparse.Namespace, folder: Path, bucket: str, tool: str) -> 
             f"s3://{bucket}",
             f"/{bucket}",
             f"--parallel={given.parallel}",
-            f"--s3-endpoint=http://127.0.0.1:{given.port + 50}",
+            f"--s3-endpoint={endpoint(given, SOURCE_OFFSET)}",
+            *([] if given.plain else [f"--ca-bundle={folder / TRUSTED}"]),
         ],
         "rclone": ["rclone", "copy", f"--transfers={given.parallel}", *remotes],
     }[tool]
     with ExitStack() as stack:
         data = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=folder)))
-        cluster = Cluster(stack, given.program, given.program, data, given.port, [])
+        if not given.plain:
+            # Each cluster has a new authority, under the same name.
+            stack.callback((folder / TRUSTED).write_text, (folder / TRUSTED).read_text())
+        flags = [] if given.plain else ["--tls"]
+        cluster = Cluster(stack, given.program, given.program, data, given.port, flags)
+        if not given.plain:
+            with (folder / TRUSTED).open("a") as trusted:
+                trusted.write(certificates.of_onefold(data / "0").authority.read_text())
         cluster.run("s3", "key", "create", "--access-key", KEY, "--secret-key", SECRET)
         cluster.run("fs", "mkdir", f"/{bucket}")
         log = stack.enter_context((data / "log").open("w"))
@@ -87,6 +118,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
     parser.add_argument("--data-dir")
+    parser.add_argument("--plain", action="store_true", help="no TLS on any connection")
     defaults = {
         "small": 100_000,
         "small-kib": 8,
@@ -105,14 +137,18 @@ def main() -> None:
     }
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=given.data_dir)))
-        configure(folder, given.port)
+        configure(folder, given)
+        if not given.plain:
+            install_certificates(folder)
+        print(certificates.describe(given.plain))
         for program in ["minio", "rclone"]:
             print(subprocess.check_output([program, "--version"], text=True).splitlines()[0])
         minio = [
             "minio",
             "server",
             "--quiet",
-            f"--address=127.0.0.1:{given.port + 50}",
+            f"--address=127.0.0.1:{given.port + SOURCE_OFFSET}",
+            f"--certs-dir={folder / MINIO_CERTIFICATES}",
             str(folder / "minio"),
         ]
         stack.callback(stack.enter_context(subprocess.Popen(minio, stdout=subprocess.DEVNULL)).kill)

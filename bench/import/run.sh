@@ -3,4 +3,4 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 . ../common/record.sh
-PYTHONPATH=../common record import python3 copying.py "$(onefold_program)" --data-dir "$data" "$@" $extra
+PYTHONPATH=../common record import python3 -B copying.py "$(onefold_program)" --data-dir "$data" "$@" $extra
