@@ -2,6 +2,7 @@
 
 import argparse
 import http.client
+import math
 import resource
 import tempfile
 import time
@@ -28,6 +29,8 @@ REQUESTS = ["get", "put", "etcd put"]
 LOADS = ["listers=64", "writers=256", "slow=130", "slow=4000", "sort=64", "large=16"]
 # Enough for the answer to a put. Clearing a larger buffer would count as the time of the request.
 ANSWER_BYTES = 4096
+# Most phases in which the quiet requests of one turn are gathered.
+PHASES_MAX = 100
 
 
 def percentile_ms(seconds: list[float], percent: int) -> float:
@@ -41,6 +44,15 @@ class Probes:
 
     seconds: dict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
     failed: int = 0
+
+    def count(self) -> int:
+        """Of each kind of request."""
+        return min((len(times) for times in self.seconds.values()), default=0)
+
+    def add(self, other: "Probes") -> None:
+        for request, times in other.seconds.items():
+            self.seconds[request] += times
+        self.failed += other.failed
 
     def median_ms(self, request: str) -> float:
         return 1000 * median(self.seconds[request])
@@ -78,8 +90,8 @@ def connect(node: Node) -> "closing[http.client.HTTPConnection]":
     return closing(http.client.HTTPConnection(node.s3, timeout=SILENCE_SECONDS_MAX))
 
 
-def probe(node: Node, seconds: float) -> Probes:
-    """One request at a time, of each kind in turn."""
+def probe(node: Node, seconds: float, count: int = 1) -> Probes:
+    """One request at a time, of each kind in turn, until the time is over and each has this count."""
     probes = Probes()
     until = time.monotonic() + seconds
     with connect(node) as connection, closed_after([Putter(node.etcd, "default", 1)]) as putters:
@@ -91,7 +103,7 @@ def probe(node: Node, seconds: float) -> Probes:
         # The first of each kind pays for its connection.
         for request in requests.values():
             probes.failed += not request()
-        while not probes.seconds or time.monotonic() < until:
+        while probes.count() < count or time.monotonic() < until:
             for name, request in requests.items():
                 began = time.perf_counter()
                 probes.failed += not request()
@@ -112,18 +124,25 @@ def prepare(cluster: Cluster, node: Node, loads: list[Load]) -> None:
     cluster.await_spread_leaders()
 
 
-def measure(cluster: Cluster, node: Node, load: Load, seconds: float) -> Turn:
-    idle = probe(node, seconds)
+def measure(cluster: Cluster, node: Node, load: Load, seconds: float, count: int) -> Turn:
+    """`count` is the fewest quiet requests of each kind, both alone and beside the load."""
+    idle = probe(node, seconds, count)
     if idle.failed:
         raise SystemExit(f"{idle.failed} requests have failed without any load")
     time.sleep(FORGETTING_SECONDS)
+    shared_phases = PHASES_MAX if count > 1 else 1
     with (
         counting_losses(node, cluster.nodes) as losses,
-        greedy.running_load(load, cluster, node, [seconds, seconds]) as next_phase,
+        greedy.running_load(load, cluster, node, [seconds] * (1 + shared_phases)) as next_phase,
     ):
         alone = next_phase()
         beside = probe(node, seconds)
         shared = next_phase()
+        for _ in range(1, shared_phases):
+            if beside.count() >= count:
+                break
+            beside.add(probe(node, seconds))
+            shared = Phase(shared.per_second, shared.failed + next_phase().failed)
     return Turn(idle, beside, alone, shared, losses)
 
 
@@ -157,14 +176,24 @@ def print_head(*cells: str) -> None:
 
 
 def report(turns: dict[Load, list[Turn]]) -> None:
-    print_head("beside", "request", "idle, ms", "median, ms", "median ÷ idle", "p99 ÷ idle p99")
+    print_head(
+        "beside", "request", "idle, ms", "median, ms", "median ÷ idle", "p99 ÷ idle p99", "requests"
+    )
     for load, rounds in turns.items():
+        # A round alone has too few requests for a p99.
+        all_idle = Probes()
+        all_beside = Probes()
+        for turn in rounds:
+            all_idle.add(turn.idle)
+            all_beside.add(turn.beside)
+        count = min(all_idle.count(), all_beside.count())
         for name in REQUESTS:
             idle = [turn.idle.median_ms(name) for turn in rounds]
             beside = [turn.beside.median_ms(name) for turn in rounds]
             medians = [turn.beside.median_ms(name) / turn.idle.median_ms(name) for turn in rounds]
-            tails = [turn.beside.p99_ms(name) / turn.idle.p99_ms(name) for turn in rounds]
-            print_row(load, name, shown(idle), shown(beside), shown(medians), shown(tails))
+            tail = all_beside.p99_ms(name) / all_idle.p99_ms(name)
+            figures = [shown(idle), shown(beside), shown(medians), shown([tail])]
+            print_row(load, name, *figures, f"{count:,}")
 
     print_head(
         "load",
@@ -208,12 +237,14 @@ def main() -> None:
     parser.add_argument("--short", action="store_true", help="one round, with phases of 3 s")
     parser.add_argument("--rounds", type=int, help="3 unless it is short")
     parser.add_argument("--seconds", type=float, help="of each phase; 10 unless it is short")
+    parser.add_argument("--requests", type=int, default=1, help="the fewest behind each p99")
     parser.add_argument("--loads", nargs="+", type=parse_load, metavar="KIND=SIZE")
     parser.add_argument("--data-dir", default=tempfile.gettempdir())
     parser.add_argument("--base-port", type=int, default=29000)
     given = parser.parse_args()
     rounds = given.rounds or (1 if given.short else 3)
     seconds = given.seconds or (3 if given.short else 10)
+    count = math.ceil(given.requests / rounds)
     loads = list(dict.fromkeys(given.loads or map(parse_load, LOADS)))
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
@@ -229,7 +260,7 @@ def main() -> None:
                 node = cluster.nodes[0]
                 prepare(cluster, node, loads)
                 for load in loads:
-                    turns[index][load].append(measure(cluster, node, load, seconds))
+                    turns[index][load].append(measure(cluster, node, load, seconds, count))
     for program, of_program in zip(programs, turns, strict=True):
         print(f"\n{program}")
         report(of_program)
