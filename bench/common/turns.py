@@ -7,6 +7,7 @@ import subprocess
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from statistics import median
 
@@ -18,6 +19,7 @@ LOADS = {
     "write 64 MiB, 2 clients": "fs write --clients 2",
     "read 4 MiB, 2 clients": "fs read --clients 2",
 }
+WORD_COUNT = "word count, 128 MiB"
 
 
 class Cluster:
@@ -75,21 +77,36 @@ def rate(load: str, seconds: int) -> Callable[[Cluster], float]:
     return measure
 
 
-def word_count(cluster: Cluster) -> float:
+def word_count(seconds: int, cluster: Cluster) -> float:
     began = time.monotonic()
-    cluster.run("mr", "run", "wordcount", "--overwrite", "/texts/in", "/texts/out")
-    return 1 / (time.monotonic() - began)
+    jobs = 0
+    while time.monotonic() - began < seconds:
+        cluster.run("mr", "run", "wordcount", "--overwrite", "/texts/in", "/texts/out")
+        jobs += 1
+    return jobs / (time.monotonic() - began)
 
 
-def compare(clusters: dict[str, Cluster], folder: Path, rounds: int, seconds: int) -> None:
-    """Prints the rates of the first cluster, and those of the others divided by them."""
+def store_text(clusters: dict[str, Cluster], folder: Path) -> None:
     text, draw = folder / "text", random.Random(1)
     text.write_text("".join(f"w{draw.randrange(50_000):06}\n" for _ in range(1 << 20)) * 16)
     for cluster in clusters.values():
         cluster.run("fs", "mkdir", "/texts")
         cluster.run("fs", "put", str(text), "/texts/in")
-    loads = {name: rate(load, seconds) for name, load in LOADS.items()}
-    loads["word count, 128 MiB"] = word_count
+
+
+def compare(
+    clusters: dict[str, Cluster], folder: Path, rounds: int, seconds: int, prefix: str = ""
+) -> None:
+    """Prints the rates of the first cluster, and those of the others divided by them.
+
+    Only the loads run whose names begin with the prefix.
+    """
+    loads = {name: rate(load, seconds) for name, load in LOADS.items() if name.startswith(prefix)}
+    if WORD_COUNT.startswith(prefix):
+        store_text(clusters, folder)
+        loads[WORD_COUNT] = partial(word_count, seconds)
+    if not loads:
+        raise SystemExit(f"no load begins with {prefix!r}; there are {[*LOADS, WORD_COUNT]}")
     first, *others = names = list(clusters)
     print(f"| load | {first}, per s | {' | '.join(others)} |")
     print("| --- " * (len(names) + 1) + "|")

@@ -30,7 +30,7 @@ MODERATE_IN_FLIGHT = {KIB: 384, 64 * KIB: 96}
 LARGE_PER_NODE = 8
 # Each of three replicas serves a piece from the page cache from its fourth read on.
 READS_UNTIL_CACHED = 12
-# `onefold fs cat` reads a file of this size, so many times through each node.
+# `onefold fs cat` reads a file of this size, at least so many times through each node.
 FILE_BYTES = 256 * MIB
 CATS = 2
 # For each client. Fewer would leave it to chance which node is the busiest.
@@ -165,6 +165,17 @@ class Bench:
         }
         return sample
 
+    def store_large_objects(self) -> None:
+        """Only as many as the gets read, since a whole load of puts could fill the disk."""
+        self.stored[LARGE_BYTES] = {}
+        for cluster in self.clusters:
+            new_path = partial(self.new_path, LARGE_BYTES)
+            clients = self.object_clients(cluster, "PUT", LARGE_BYTES, new_path)
+            with closed_after(clients):
+                drive(clients, count=LARGE_PER_NODE * len(cluster.nodes))
+            paths = [path for client in clients for path in client.paths_done]
+            self.stored[LARGE_BYTES][cluster] = paths
+
     def await_rest(self) -> None:
         """Puts leave chunks to code and tables to merge, which would be charged to the reads."""
         nodes = self.nodes()
@@ -180,7 +191,9 @@ class Bench:
         return sample
 
     def get_objects(self, size: int, prefix: str = "/") -> Sample:
-        if size not in self.stored:
+        if size not in self.stored and size == LARGE_BYTES:
+            self.store_large_objects()
+        elif size not in self.stored:
             self.put_objects(size)
         self.await_rest()
         page_cache.fill(self.clusters)
@@ -211,13 +224,17 @@ class Bench:
         self.await_rest()
         page_cache.fill(self.clusters)
 
-        def read_all() -> Tally:
-            for command in reads * CATS:
-                subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
-            return Tally(done=len(reads) * CATS * FILE_BYTES // MIB)
+        def read_all(seconds: float) -> Tally:
+            until = time.monotonic() + seconds
+            tally = Tally()
+            while not tally.done or time.monotonic() < until:
+                for command in reads * CATS:
+                    subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+                    tally.done += FILE_BYTES // MIB
+            return tally
 
-        read_all()
-        return self.measure(read_all)
+        read_all(0)
+        return self.measure(partial(read_all, self.seconds))
 
     def store(self, nodes: list[Node], folder: str, content: bytes) -> None:
         """Puts one object through each of these nodes, all at once."""

@@ -20,7 +20,7 @@ TREE_FOLDERS = 10
 FIRST_TREES = 10
 CONTENT = b"sixteen bytes.\r\n"
 CLIENTS = 32
-LISTED_PAGES = 100
+LISTED_PAGES = 1500
 # A node that takes less has finished merging its table.
 IDLE_CORES_MAX = 0.03
 HEAD = "| million names | put, CPU µs | get | page | table, MiB | peak memory, MiB | start, s |"

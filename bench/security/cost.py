@@ -15,6 +15,8 @@ def main() -> None:
     parser.add_argument("--data-dir")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=3)
+    parser.add_argument("--only", default="", help="the beginning of a load's name, such as put")
+    parser.add_argument("--base-port", type=int, default=17000)
     given = parser.parse_args()
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=given.data_dir)))
@@ -28,11 +30,16 @@ def main() -> None:
         }
         clusters = {
             name: Cluster(
-                stack, given.program, given.program, folder / str(at), 17000 + 100 * at, flags
+                stack,
+                given.program,
+                given.program,
+                folder / str(at),
+                given.base_port + 100 * at,
+                flags,
             )
             for at, (name, flags) in enumerate(kinds.items())
         }
-        compare(clusters, folder, given.rounds, given.seconds)
+        compare(clusters, folder, given.rounds, given.seconds, given.only)
 
 
 if __name__ == "__main__":
