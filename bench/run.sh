@@ -4,15 +4,17 @@
 #   bench/run.sh [NAME]...   by default all; NAME is that of a file in results/, without its ending
 #
 # It needs root, Go, and on the path: minio, weed, kube-apiserver and rclone. It installs the other peers.
-# Settings: common/record.sh.
+# It takes about four hours and 60 GB of disk. It refuses to measure while other programs are at work;
+# with BENCH_BUSY=mark it measures, and says so in the result and on the page. Further settings: common/record.sh.
 set -euo pipefail
 cd "$(dirname "$0")/common"
 export BENCH_RESULTS=${PWD%/*}/results
+export BENCH_BUSY=${BENCH_BUSY:-refuse}
 . record.sh
 cd ..
 
-turns="--rounds 3 --seconds 2"
-curve="--nodes 3,12 --rounds 3 --seconds 1"
+turns="--rounds 3 --seconds 10"
+curve="--nodes 3,12 --rounds 3 --seconds 10"
 moderate="$curve --moderate --loads put-1k,get-1k,get-1k-one,get-4m,cat"
 
 # Calls a function for each measurement, with: its name, the folder and argument of its script, further flags.
@@ -20,12 +22,14 @@ for_each() {
   $1 kv-puts kv puts "$turns --keys 20000 --clients 1,256"
   $1 kv-ranges kv ranges "$turns --keys 20000 --clients 256"
   $1 kv-watch kv watch "$turns --watchers 10000 --puts-under-way 1"
-  $1 kv-lists kv lists "--rounds 3 --seconds 3"
-  $1 kv-kubernetes kv kubernetes "--rounds 3 --nodes 1000 --pods 100 --maps 1000"
+  $1 kv-lists kv lists "$turns"
+  $1 kv-kubernetes kv kubernetes "--rounds 3 --nodes 1000 --pods 100 --maps 4000"
   $1 s3-small s3 small "$turns --clients 16 --objects 2000 --actions put,get,delete"
-  $1 s3-listing s3 listing "--rounds 3 --keys 5000"
-  $1 s3-large s3 large "--rounds 3 --mib 128"
-  $1 import import "" "--small 2000 --large-mib 64"
+  $1 s3-packed s3 small "$turns --clients 16 --objects 100 --actions put --storage packed"
+  $1 s3-medium s3 small "$turns --clients 16 --objects 2000 --actions put,get --bytes 131072"
+  $1 s3-listing s3 listing "$turns --keys 5000"
+  $1 s3-large s3 large "$turns --mib 64 --loads put,get,get-degraded-again"
+  $1 import import "" "--small 10000 --large 24 --large-mib 64"
   $1 mount mount "" "--systems onefold,exclusive,moosefs --scale 0.3"
   $1 mount-cache mount cache "--scale 0.375"
   $1 mount-copy mount copy ""
@@ -33,15 +37,15 @@ for_each() {
   $1 mapreduce-tables mapreduce tables "--megabytes 200"
   $1 mapreduce-python mapreduce python "--works words --megabytes 30 --without mrjob cluster"
   $1 services-ledger services ledger "$turns --only pair,durable,redis,redis-memory"
-  $1 security security encryption "--seconds 2"
+  $1 security security encryption "$turns"
   $1 security-small security small "$turns"
-  $1 tenants tenants "" "--seconds 3 --loads listers=64 writers=256 large=16"
+  $1 tenants tenants "" "$turns --requests 2000 --loads listers=64 writers=256 large=16"
   $1 scale-moderate scale cpu "$moderate"
   $1 scale-separate scale separate "$moderate"
   $1 scale-saturated scale cpu "$curve --loads put-1k,get-1k,get-4m"
-  $1 scale-notifications scale notifications "--puts 1000"
+  $1 scale-notifications scale notifications "--puts 2000"
   $1 scale-increments scale increments "--snapshots --names 100000,1000000 --base-port 25000"
-  $1 scale-names scale names "--millions 1 10 100 --requests 10000"
+  $1 scale-names scale names "--millions 1 10 100 --requests 40000"
 }
 
 fail() { echo "bench/run.sh: $1" >&2; exit 2; }
@@ -67,7 +71,7 @@ done
 BENCH_ONEFOLD=$(onefold_program)
 BENCH_MINIO=$(command -v minio)
 BENCH_SEAWEEDFS=$(command -v weed)
-export BENCH_ONEFOLD BENCH_MINIO BENCH_SEAWEEDFS BENCH_CEPH=none
+export BENCH_ONEFOLD BENCH_MINIO BENCH_SEAWEEDFS
 failed=()
 for_each measure
 [ ${#failed[@]} = 0 ] || fail "some measurements failed; repeat them with: bench/run.sh ${failed[*]}"

@@ -1,10 +1,17 @@
 """The loads that have a peer, and where their figures stand in the results."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from results import Row, read
 
 RATE, SECONDS, THROUGHPUT = "per second", "seconds", "MiB/s"
+CPU_PER_OPERATION = "µs an operation"
+CPU_PER_GIB = "s a GiB"
+LARGE_PUT = "put, 4 objects at once"
+LARGE_GET = "get, 4 objects at once"
+CODED = "onefold (2+1)"
+# The variants of Onefold and the peers that store as much, with the words for both.
+EQUALS = [("three copies", "onefold", "seaweedfs"), ("code 2+1", CODED, "minio")]
 # By the first word of their names in the results. Other names there are variants of Onefold, or limits.
 PEERS = {
     "etcd": "etcd",
@@ -42,7 +49,7 @@ class Comparison:
         if "wrong" in figure or not figure[:1].isdigit():
             raise SystemExit(f"{self.load} in {self.result} has no valid figure: {figure}")
         median = float(figure.split()[0])
-        return 1 / median if self.unit == SECONDS else median
+        return median if self.unit in (RATE, THROUGHPUT) else 1 / median
 
     def best_peer(self) -> str:
         peers = self.peers()
@@ -51,6 +58,18 @@ class Comparison:
     def speedup(self) -> float:
         """Below 1 if the best peer is faster."""
         return self.speed(self.own()) / self.speed(self.peers()[self.best_peer()])
+
+    def between(self, words: str, own_name: str, peer: str) -> "Comparison":
+        """Only one variant of Onefold and one peer."""
+        for name in (own_name, peer):
+            if name not in self.figures:
+                raise read(self.result).lacks(f"a figure of {name} for {self.load!r}")
+        figures = {name: self.figures[name] for name in (own_name, peer)}
+        return replace(self, load=f"{self.load}, {words}", figures=figures, own_name=own_name)
+
+    def among_equals(self) -> list["Comparison"]:
+        """One for each durability."""
+        return [self.between(*equals) for equals in EQUALS]
 
 
 def pick(rows: list[Row], system: str, figure: str) -> dict[str, str]:
@@ -66,14 +85,87 @@ def failover(load: str, figure: str) -> Comparison:
     return Comparison(load, "kv-kubernetes", SECONDS, row)
 
 
-def large_objects(load: str, title: str, own_name: str) -> Comparison:
+def large_objects(load: str, title: str, own_name: str = "onefold") -> Comparison:
     rows = read("s3-large").rows("load", title)
     return Comparison(load, "s3-large", THROUGHPUT, pick(rows, "system", "MiB/s"), own_name)
 
 
-def imported(load: str, objects: str) -> Comparison:
-    rows = read("import").rows("objects", objects)
-    return Comparison(load, "import", SECONDS, pick(rows, "program", "seconds"), "import")
+def cpu_time(load: str, result: str, title: str) -> Comparison:
+    return Comparison(load, result, CPU_PER_OPERATION, read(result).cpu_times(title))
+
+
+def large_cpu_time(load: str, title: str) -> Comparison:
+    rows = read("s3-large").rows("load", title)
+    return Comparison(load, "s3-large", CPU_PER_GIB, pick(rows, "system", "server CPU, s a GiB"))
+
+
+def objects() -> list[Comparison]:
+    listing = rate("keys listed, 1 client", "s3-listing", "keys listed")
+    if not read("s3-small").has_tls():
+        return objects_without_tls(listing)
+    loads = [
+        rate("put 4 KiB", "s3-small", "put,"),
+        rate("get 4 KiB", "s3-small", "get,"),
+        rate("delete", "s3-small", "delete,"),
+        rate("put 128 KiB", "s3-medium", "put,"),
+        rate("get 128 KiB", "s3-medium", "get,"),
+        large_objects("large puts", LARGE_PUT),
+        large_objects("large gets", LARGE_GET),
+    ]
+    degraded = [
+        large_objects("large gets, a node dead", f"{LARGE_GET}, a node dead"),
+        large_objects("the same from the cache", "the same again"),
+    ]
+    return [
+        *(comparison for load in loads for comparison in load.among_equals()),
+        *(load.between("code 2+1", CODED, "minio") for load in degraded),
+        listing,
+    ]
+
+
+def objects_without_tls(listing: Comparison) -> list[Comparison]:
+    """The rows of results without TLS, which have no code for small objects, and none of 128 KiB."""
+    return [
+        rate("put 4 KiB, 16 clients", "s3-small", "put,"),
+        rate("get 4 KiB, 16 clients", "s3-small", "get,"),
+        rate("delete, 16 clients", "s3-small", "delete,"),
+        listing,
+        large_objects("large puts, three copies", LARGE_PUT),
+        large_objects("large puts, code 2+1", LARGE_PUT, CODED),
+        large_objects("large gets, three copies", LARGE_GET),
+        large_objects("large gets, code 2+1", LARGE_GET, CODED),
+        large_objects("repeated large gets, 2+1, a node dead", "the same again", CODED),
+    ]
+
+
+def cpu_times() -> list[Comparison]:
+    """Only results with TLS have these, since the others leave out the work that is put off."""
+    found = []
+    if read("kv-puts").has_tls():
+        found.append(cpu_time("put of 256 bytes, 256 clients", "kv-puts", "put, 256 clients"))
+    if read("s3-small").has_tls():
+        packed = cpu_time("put 4 KiB and pack it", "s3-packed", "put,")
+        found.append(packed.between("three copies", "onefold (packed)", "seaweedfs"))
+        for load in [
+            cpu_time("put 128 KiB", "s3-medium", "put,"),
+            cpu_time("get 128 KiB", "s3-medium", "get,"),
+            large_cpu_time("put 64 MiB", LARGE_PUT),
+            large_cpu_time("get 64 MiB", LARGE_GET),
+        ]:
+            found += load.among_equals()
+    return found
+
+
+def imports() -> list[Comparison]:
+    result = read("import")
+    found = []
+    for objects in dict.fromkeys(row["objects"] for row in result.table("objects")):
+        count, _, size = objects.partition(" of ")
+        kib = int(size.split()[0].replace(",", ""))
+        load = f"{count} objects of {f'{kib >> 10} MiB' if kib % 1024 == 0 else size}"
+        figures = pick(result.rows("objects", objects), "program", "seconds")
+        found.append(Comparison(load, "import", SECONDS, figures, "import"))
+    return found
 
 
 def mount(load: str, step: str) -> Comparison:
@@ -95,7 +187,6 @@ def ledger(load: str, clients: int, mode: str, peer: str) -> Comparison:
 
 
 def by_subject() -> dict[str, list[Comparison]]:
-    put, get, coded = "put, 4 objects at once", "get, 4 objects at once", "onefold (2+1)"
     return {
         "Key-value store": [
             rate("put, 1 client", "kv-puts", "put, 1 client"),
@@ -106,21 +197,8 @@ def by_subject() -> dict[str, list[Comparison]]:
             rate("pages of 5 MB, 50 clients", "kv-lists", "lists"),
             failover("Kubernetes' slowest write, leader killed", "slowest config map, s"),
         ],
-        "S3": [
-            rate("put 4 KiB, 16 clients", "s3-small", "put,"),
-            rate("get 4 KiB, 16 clients", "s3-small", "get,"),
-            rate("delete, 16 clients", "s3-small", "delete,"),
-            rate("keys listed, 1 client", "s3-listing", "keys listed"),
-            large_objects("large puts, three copies", put, "onefold"),
-            large_objects("large puts, code 2+1", put, coded),
-            large_objects("large gets, three copies", get, "onefold"),
-            large_objects("large gets, code 2+1", get, coded),
-            large_objects("repeated large gets, 2+1, a node dead", "the same again", coded),
-        ],
-        "Import": [
-            imported("2,000 objects of 8 KiB", "2,000 of 8 KiB"),
-            imported("4 objects of 64 MiB", "4 of 65,536 KiB"),
-        ],
+        "S3": objects(),
+        "Import": imports(),
         "Mount": [
             mount("everyday work", "everyday"),
             mount("of that, untar", "untar"),

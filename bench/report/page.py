@@ -9,10 +9,12 @@ import re
 import bars
 import comparisons
 from comparisons import Comparison
-from results import FOLDER, Row, common_field, read
+from results import FOLDER, Row, common_field, read, read_all
 
 PAGE = FOLDER.parent / "README.md"
 CHART = FOLDER / "peers.svg"
+# How the names of the results begin that should have TLS on both sides.
+WITH_TLS = ("kv-", "s3-", "import")
 GENERATED = re.compile(r"(<!-- figures: (.+) -->\n\n)(?:.+\n)+")
 
 
@@ -33,6 +35,31 @@ def compared(comparison: Comparison) -> Row:
         "Onefold": comparison.own(),
     }
     return row | comparison.peers()
+
+
+def cpu_times() -> str:
+    rows = []
+    for comparison in comparisons.cpu_times():
+        row = {
+            "load": f"[{comparison.load}](results/{comparison.result}.txt)",
+            "CPU time ÷ the peer's": f"**{1 / comparison.speedup():.2f}**",
+            "unit": comparison.unit,
+            "Onefold": comparison.own(),
+        }
+        rows.append(row | comparison.peers())
+    return markdown(rows) if rows else "The present results have no such figures.\n"
+
+
+def origin() -> str:
+    program, machine = common_field("measured"), common_field("kernel")
+    text = f"Every figure is of `{program}`, on this machine: {machine}.\n"
+    results = read_all()
+    compared_with_peers = [each for each in results if each.name.startswith(WITH_TLS)]
+    if plain := [each.name for each in compared_with_peers if not each.has_tls()]:
+        text += f"**These results were measured without TLS:** {', '.join(plain)}.\n"
+    if busy := [each.name for each in results if each.is_marked_busy()]:
+        text += f"**Other programs were at work beside these:** {', '.join(busy)}.\n"
+    return text
 
 
 def gains() -> list[Row]:
@@ -63,8 +90,8 @@ def paragraphs(subjects: dict[str, list[Comparison]]) -> dict[str, str]:
     ]:
         tables[result] = read(result).table(column)
     texts = {name: markdown(rows) for name, rows in tables.items()}
-    program, machine = common_field("measured"), common_field("kernel")
-    texts["origin"] = f"Every figure is of `{program}`, on this machine: {machine}.\n"
+    texts["CPU time"] = cpu_times()
+    texts["origin"] = origin()
     return texts
 
 

@@ -37,13 +37,27 @@ class Result:
             raise self.lacks(f"a row {value!r}")
         return found
 
+    def is_marked_busy(self) -> bool:
+        """Whether other programs were at work when it began or ended."""
+        return "\nNOT IDLE: " in self.text
+
+    def has_tls(self) -> bool:
+        return "\nconnections: TLS" in self.text
+
     def rates(self, title: str) -> dict[str, str]:
         """Each system's median rate with its range, from the paragraph that begins with this title."""
+        return self.medians(title, r"(.+?) per s")
+
+    def cpu_times(self, title: str) -> dict[str, str]:
+        """The same for the microseconds of the servers' CPU time that an operation takes."""
+        return self.medians(title, r".*; server (.+?) µs/op")
+
+    def medians(self, title: str, pattern: str) -> dict[str, str]:
         for paragraph in self.text.split("\n\n"):
-            found = re.findall(r"^median (.+?): (.+?) per s", paragraph, re.MULTILINE)
+            found = re.findall(f"^median (.+?): {pattern}", paragraph, re.MULTILINE)
             if found and paragraph.lstrip().startswith(title):
                 return dict(found)
-        raise self.lacks(f"rates of {title!r}")
+        raise self.lacks(f"medians of {title!r}")
 
     def lacks(self, what: str) -> SystemExit:
         return SystemExit(f"the result {self.name} lacks {what}; run: bench/run.sh {self.name}")
@@ -60,9 +74,13 @@ def read(name: str) -> Result:
     return Result(name, path.read_text())
 
 
+def read_all() -> list[Result]:
+    return [read(path.stem) for path in sorted(FOLDER.glob("*.txt"))]
+
+
 def common_field(name: str) -> str:
     """A line of the header on which all results have to agree."""
-    values = {read(path.stem).field(name) for path in FOLDER.glob("*.txt")}
+    values = {result.field(name) for result in read_all()}
     if len(values) != 1:
         raise SystemExit(f"the results differ in {name!r}: {sorted(values)}; run all of them again")
     return values.pop()
