@@ -63,7 +63,7 @@ impl Finding {
     }
 
     fn is_about_damage(&self) -> bool {
-        self.problem.contains("returned wrong bytes")
+        self.problem.contains("returned wrong bytes") || self.problem.contains("damaged replica")
     }
 }
 
@@ -119,6 +119,7 @@ async fn restart_nodes(run: &mut Run) -> anyhow::Result<bool> {
         if let Some(last_words) = node.take_ending()? {
             note(format_args!("machine {machine} has stopped: {last_words}"));
             ensure!(run.harm.may_stop_nodes, "machine {machine} has stopped: {last_words}");
+            run.harm.witnessed_until = None;
             if last_words.contains("was removed") {
                 run.site.retire(position).await?;
                 run.direct_clients()?;

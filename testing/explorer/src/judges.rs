@@ -2,6 +2,7 @@
 //!
 //! 1. A read gives bytes that were written to that name.
 //! 2. What was acknowledged is there, unless the episode went back before it or destroyed every copy.
+//!    A machine that was not rolled back with the others stops before it gives up its history.
 //! 3. Every file can be read, at any node and by any API, and nothing is listed that nobody wrote.
 //! 4. What was revoked stays revoked, at every node.
 //! 5. Every node takes writes, and none has panicked.
@@ -14,6 +15,7 @@ use onefold_client::Login;
 use onefold_client::files::ListRequest;
 
 use crate::access::{Access, Api, DEFAULT_KEYSPACE};
+use crate::command::note;
 use crate::ledger::{Name, Version};
 use crate::load::BUCKETS;
 use crate::run::{Harm, Revoked, Run};
@@ -26,6 +28,10 @@ pub(crate) async fn judge(run: &mut Run) -> anyhow::Result<()> {
     run.site.learn_ids().await?;
     run.direct_clients()?;
     let nodes = run.site.accesses()?;
+    if let Some(moment) = run.harm.witnessed_until {
+        note("no node has stopped, so nothing may be lost that the newer machine had");
+        run.load.ledger.borrow_mut().fall_back_to(moment);
+    }
     let found = read_all(run, &nodes).await?;
     check_listings(&nodes[0], &found).await?;
     run.load.ledger.borrow_mut().settle(found, Instant::now());

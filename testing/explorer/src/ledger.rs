@@ -93,7 +93,7 @@ impl Ledger {
         self.lost_since = Some(self.lost_since.map_or(moment, |earlier| earlier.min(moment)));
     }
 
-    /// The cluster is replaced by a copy that has all that was acknowledged before `moment`, whatever it had lost itself.
+    /// A copy has all that was acknowledged before `moment`, so that has to be there, whatever loss was allowed.
     pub(crate) fn fall_back_to(&mut self, moment: Instant) {
         self.lost_since = Some(moment);
     }

@@ -52,6 +52,8 @@ pub(crate) struct Harm {
     pub(crate) has_rolled_back: bool,
     /// Every copy of some chunk may be gone. Such files have to be named as lost.
     pub(crate) may_lose_files: bool,
+    /// A machine still has what was acknowledged before this moment. That may be lost only if a node stops to say so.
+    pub(crate) witnessed_until: Option<Instant>,
 }
 
 /// Access that was taken away.

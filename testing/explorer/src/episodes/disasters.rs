@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::run::Run;
 
 /// A healthy survivor has all that was acknowledged so long before the others were lost.
-const REPLICATION_LAG_MAX: Duration = Duration::from_secs(3);
+pub(super) const REPLICATION_LAG_MAX: Duration = Duration::from_secs(3);
 
 /// Loses all machines but `survivors`. Each group has one of them only if it is on all nodes, or nearly all.
 async fn lose_all_but(run: &mut Run, survivors: usize) -> anyhow::Result<Vec<Node>> {

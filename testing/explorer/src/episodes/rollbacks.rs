@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use rand::RngExt;
 use rustix::process::Signal;
 
+use super::disasters::REPLICATION_LAG_MAX;
 use crate::command::{note, tool};
 use crate::run::Run;
 
@@ -37,6 +38,9 @@ impl Snapshot {
         for (position, _) in &folders {
             run.site.nodes[*position].signal(Signal::CONT)?;
         }
+        if run.random.random_ratio(2, 3) {
+            restart_all(run).await?;
+        }
         tokio::time::sleep(Duration::from_secs(2)).await;
         run.pass_time(60).await;
         Ok(Self { folders, taken })
@@ -64,6 +68,19 @@ impl Snapshot {
     }
 }
 
+/// A restart begins new terms and new chunks, which a rollback then has the cluster give out a second time.
+async fn restart_all(run: &mut Run) -> anyhow::Result<()> {
+    note("all nodes are restarted");
+    for position in 0..run.site.nodes.len() {
+        run.site.nodes[position].kill().await?;
+        run.site.start(position)?;
+    }
+    for position in 0..run.site.nodes.len() {
+        run.site.until_ready(position).await?;
+    }
+    Ok(())
+}
+
 /// One machine is a minority of every group, so nothing may be lost.
 pub(super) async fn minority(run: &mut Run) -> anyhow::Result<()> {
     let positions = run.any_nodes(1);
@@ -79,6 +96,10 @@ pub(super) async fn majority(run: &mut Run) -> anyhow::Result<()> {
     let snapshot = Snapshot::take(run, positions).await?;
     run.allow_loss_since(snapshot.taken);
     run.harm.may_lose_files = true;
+    // A larger cluster has groups that the newer machines lack.
+    if size == 3 {
+        run.harm.witnessed_until = Some(snapshot.taken.max(Instant::now() - REPLICATION_LAG_MAX));
+    }
     if run.random.random() {
         note("the other machines are stopped");
         for position in newer {
