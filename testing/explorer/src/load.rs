@@ -72,13 +72,23 @@ impl Load {
         let number = if is_hot { rand::random_range(0..HOT_NAMES) } else { rand::random() };
         let name = any_name(format!("client{client}/{number}"));
         let is_deletion = is_hot && rand::random_ratio(1, 5);
-        let version =
-            (!is_deletion).then(|| self.ledger.borrow_mut().new_version(any_length(&name)));
-        self.ledger.borrow_mut().begin_write(&name, version, Instant::now());
-        if node.write(api, &name, version.map(|version| version.bytes())).await.is_ok() {
-            self.ledger.borrow_mut().acknowledge(&name, Instant::now());
-        }
+        self.write(&node, api, &name, (!is_deletion).then(|| any_length(&name))).await;
         Ok(())
+    }
+
+    /// Writes a file of the largest class, which the clients seldom do.
+    pub(crate) async fn write_large_file(&self, node: &Access, bucket: &'static str, key: String) {
+        let [.., (length, _)] = FILE_BYTES;
+        self.write(node, Api::Native, &Name::File { bucket, key }, Some(length)).await;
+    }
+
+    /// Writes so many new bytes, or without a length deletes the name.
+    async fn write(&self, node: &Access, api: Api, name: &Name, length: Option<usize>) {
+        let version = length.map(|length| self.ledger.borrow_mut().new_version(length));
+        self.ledger.borrow_mut().begin_write(name, version, Instant::now());
+        if node.write(api, name, version.map(|version| version.bytes())).await.is_ok() {
+            self.ledger.borrow_mut().acknowledge(name, Instant::now());
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Backups, and restores from them.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
@@ -15,13 +16,15 @@ use crate::advice::give_up_lost_files;
 use crate::command::{Said, note, tool};
 use crate::judges::patiently;
 use crate::ledger::Name;
+use crate::load::BUCKETS;
 use crate::run::{Run, must_at};
 
 /// All backups of a run go there, so that later ones build on earlier ones.
 const TARGET: &str = "backups";
 
-/// Long enough for a schedule to make some backups.
-const SCHEDULE_TIME: Duration = Duration::from_secs(35);
+/// Long enough for a schedule that has to wait for the lock of a node that was killed.
+const SCHEDULE_TIME_MAX: Duration = Duration::from_mins(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Makes a backup, perhaps after one that met a fault. It has all that was acknowledged before the returned moment.
 async fn create(run: &mut Run) -> anyhow::Result<Instant> {
@@ -44,7 +47,8 @@ async fn create(run: &mut Run) -> anyhow::Result<Instant> {
 
 pub(super) async fn back_up(run: &mut Run) -> anyhow::Result<()> {
     let began = create(run).await?;
-    let missing = restore_bucket(run, began, "").await?;
+    let bucket = any_bucket(run);
+    let missing = restore_bucket(run, bucket, began, "").await?;
     ensure!(missing.is_empty(), "the restore of a sound backup fails: {missing}");
     Ok(())
 }
@@ -53,28 +57,45 @@ pub(super) async fn back_up(run: &mut Run) -> anyhow::Result<()> {
 pub(super) async fn damaged(run: &mut Run) -> anyhow::Result<()> {
     // Only what this backup refers to is to be there.
     tool(&format!("rm -rf {TARGET}")).await?;
+    // Parity mends a wrong bit among small files.
+    let bucket = any_bucket(run);
+    let key = run.new_name("large");
+    run.load.write_large_file(&run.site.accesses()?[0], bucket, key).await;
     let began = create(run).await?;
     damage::flip_bit_below(run, TARGET)?;
-    restore_bucket(run, began, "").await?;
+    for bucket in BUCKETS {
+        restore_bucket(run, bucket, began, "").await?;
+    }
     tool(&format!("rm -r {TARGET}")).await
 }
 
 /// A backup goes on beside files that cannot be read, and names them.
 pub(super) async fn beside_lost_chunk(run: &mut Run) -> anyhow::Result<()> {
-    damage::every_copy_of_a_chunk(run).await?;
+    damage::every_copy_of_chunks(run).await?;
     let began = Instant::now();
     let Said { output, errors, .. } =
         run.ask(&format!("backup create {TARGET} --take-over")).await?;
-    restore_bucket(run, began, &(output + &errors)).await?;
+    let named = output + &errors;
+    for bucket in BUCKETS {
+        let restored = restore_bucket(run, bucket, began, &named).await;
+        restored.with_context(|| format!("the backup has said {named:?}"))?;
+    }
     // `doctor` warns of a backup that lacks files until the next one is whole.
     give_up_lost_files(run).await?;
-    create(run).await.map(drop)
+    run.must(&format!("backup create {TARGET} --take-over")).await?;
+    // `backup verify` fails for as long as that backup is there.
+    run.must(&format!("backup prune {TARGET} --keep-last 1")).await?;
+    run.must(&format!("backup verify {TARGET}")).await.map(drop)
 }
 
 /// Restores one bucket beside itself from a backup that `began` then, and reads the copy. It may lack the files
 /// that `named` or the restore names. Returns what a restore has said that failed.
-async fn restore_bucket(run: &mut Run, began: Instant, named: &str) -> anyhow::Result<String> {
-    let original = any_bucket(run);
+async fn restore_bucket(
+    run: &mut Run,
+    original: &str,
+    began: Instant,
+    named: &str,
+) -> anyhow::Result<String> {
     let copy = run.new_name("restored");
     let said = run.ask(&format!("backup restore {TARGET} --path /{original} --to {copy}")).await?;
     let complaint = if said.has_succeeded() { String::new() } else { said.output + &said.errors };
@@ -101,17 +122,29 @@ pub(super) async fn retain(run: &mut Run) -> anyhow::Result<()> {
     run.must(&format!("backup schedule set {target} --every 10s --keep-last 1")).await?;
     let positions = run.any_nodes(usize::MAX);
     let snapshot = Snapshot::take(run, positions).await?;
-    tokio::time::sleep(SCHEDULE_TIME).await;
+    await_backups(run, &target).await;
     snapshot.power_off(run).await?;
     let before = list(run, &target).await?;
     let last = before.last().context("the schedule has made no backup")?;
     run.allow_loss_since(snapshot.taken);
     snapshot.roll_back(run).await?;
 
-    tokio::time::sleep(SCHEDULE_TIME).await;
+    await_backups(run, &target).await;
     let after = list(run, &target).await?;
     ensure!(after.contains(last), "{last} had what was rolled back, and only {after:?} are left");
     run.must("backup schedule remove").await.map(drop)
+}
+
+/// Waits for two new backups of a schedule, so that it has pruned after the first one.
+async fn await_backups(run: &Run, target: &str) {
+    let give_up = Instant::now() + SCHEDULE_TIME_MAX;
+    let mut seen = BTreeSet::from_iter(list(run, target).await.unwrap_or_default());
+    let expected = seen.len() + 2;
+    while seen.len() < expected && Instant::now() < give_up {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        // The target does not exist before its first backup.
+        seen.extend(list(run, target).await.unwrap_or_default());
+    }
 }
 
 /// The names of the backups in a target, the oldest first.

@@ -1,18 +1,26 @@
 //! Damage to files: mostly to those of one node, which the others can make up for.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use rand::RngExt;
-use rand::seq::IndexedRandom;
+use chacha20::ChaCha8Rng;
+use rand::seq::{IndexedRandom, IteratorRandom};
+use rand::{RngExt, SeedableRng};
 
 use crate::command::note;
 use crate::node::Node;
 use crate::run::Run;
 
-/// A file is damaged within its first bytes, since a segment of the log is mostly empty.
-const DAMAGED_WITHIN_BYTES: u64 = 256 << 10;
+/// A segment of the log is mostly empty, so most damage lies within a file's first bytes.
+const HEAD_BYTES: u64 = 256 << 10;
+
+/// Damage within the last bytes of a chunk looks like a torn write.
+const TAIL_BYTES: u64 = 16 << 10;
+
+/// Many chunks hold only files that were overwritten.
+const ROTTEN_CHUNKS_MAX: usize = 3;
 
 const PARTS: [&str; 6] = ["onefold.json", "onefold.copy.json", "table", "table", "log", "log"];
 
@@ -24,7 +32,7 @@ pub(super) async fn chunks(run: &mut Run) -> anyhow::Result<()> {
     }
     for file in chunk_files(&run.site.nodes[position])? {
         if run.random.random() {
-            damage(run, &file)?;
+            damage(&mut run.random, &file)?;
         }
     }
     if is_stopped {
@@ -36,17 +44,24 @@ pub(super) async fn chunks(run: &mut Run) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Damages one chunk on every node, while all are stopped.
-pub(super) async fn every_copy_of_a_chunk(run: &mut Run) -> anyhow::Result<()> {
+/// Damages some chunks on every node, while all are stopped.
+pub(super) async fn every_copy_of_chunks(run: &mut Run) -> anyhow::Result<()> {
     let mut files = Vec::new();
     for node in &mut run.site.nodes {
         node.stop().await?;
         files.extend(chunk_files(node)?);
     }
     run.harm.may_lose_files = true;
-    let name = files.choose(&mut run.random).and_then(|file| file.file_name());
-    for file in files.iter().filter(|file| file.file_name() == name) {
-        damage(run, file)?;
+    let names = BTreeSet::from_iter(files.iter().map(|file| file.file_name()));
+    let count = run.random.random_range(1..=ROTTEN_CHUNKS_MAX);
+    for name in names.into_iter().sample(&mut run.random, count) {
+        // Copies that are damaged in different blocks still make up for each other, so most get the same damage.
+        let is_alike = run.random.random_ratio(2, 3);
+        let common_seed = run.random.random();
+        for file in files.iter().filter(|file| file.file_name() == name) {
+            let seed = if is_alike { common_seed } else { run.random.random() };
+            damage(&mut ChaCha8Rng::seed_from_u64(seed), file)?;
+        }
     }
     for position in 0..run.site.nodes.len() {
         run.site.start(position)?;
@@ -64,15 +79,23 @@ fn chunk_files(node: &Node) -> anyhow::Result<Vec<PathBuf>> {
     for folder in node.chunk_folders() {
         list_files(Path::new(&folder), &mut files)?;
     }
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "chunk"));
+    files.retain(|file| is_chunk(file));
     Ok(files)
 }
 
-/// Flips any bit of any file below a folder.
+fn is_chunk(file: &Path) -> bool {
+    file.extension().is_some_and(|extension| extension == "chunk")
+}
+
+/// Flips a bit below a folder. Either each bit is as likely as any other, or each file, which favours the metadata.
 pub(super) fn flip_bit_below(run: &mut Run, folder: &str) -> anyhow::Result<()> {
     let mut files = Vec::new();
     list_files(Path::new(folder), &mut files)?;
-    let path = files.choose(&mut run.random).expect("the folder has files");
+    let is_by_size = run.random.random_ratio(2, 3);
+    let weight = |file: &PathBuf| {
+        if is_by_size { file.metadata().map_or(0, |about| about.len()) } else { 1 }
+    };
+    let path = files.choose_weighted(&mut run.random, weight)?;
     let length = path.metadata()?.len();
     flip_bit(path, run.random.random_range(0..length.max(1)))
 }
@@ -91,7 +114,7 @@ pub(super) async fn data_directory(run: &mut Run) -> anyhow::Result<()> {
     let mut files = Vec::new();
     list_files(&part, &mut files)?;
     let file = files.choose(&mut run.random).expect("each part has files").clone();
-    damage(run, &file)
+    damage(&mut run.random, &file)
 }
 
 /// Adds the files at or below a path, in the order of their names.
@@ -107,12 +130,17 @@ fn list_files(path: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
 }
 
 /// Deletes a file, cuts it short, or flips one of its bits.
-fn damage(run: &mut Run, path: &Path) -> anyhow::Result<()> {
+fn damage(random: &mut ChaCha8Rng, path: &Path) -> anyhow::Result<()> {
     let file = File::options().read(true).write(true).open(path)?;
     let length = file.metadata()?.len();
-    let offset = run.random.random_range(0..=length.saturating_sub(1).min(DAMAGED_WITHIN_BYTES));
+    let last = length.saturating_sub(1);
+    let offset = if is_chunk(path) && random.random() {
+        random.random_range(last.saturating_sub(TAIL_BYTES)..=last)
+    } else {
+        random.random_range(0..=last.min(HEAD_BYTES))
+    };
     let shown = path.display();
-    match run.random.random_range(0..4) {
+    match random.random_range(0..4) {
         0 => {
             note(format_args!("{shown} is deleted"));
             fs::remove_file(path)?;

@@ -33,7 +33,15 @@ pub(super) async fn swap(run: &mut Run) -> anyhow::Result<()> {
     run.must_clumsily(&format!("disk drain {id} {old_disk} --no-wait")).await?;
     disturb(run).await?;
     restart_stopped(run)?;
-    run.must(&format!("disk remove {id} {old_disk}")).await?;
+    let mut line = format!("disk remove {id} {old_disk}");
+    // Removed files keep their damaged chunks for a day.
+    let said = run.ask(&line).await?;
+    if run.has_lost_data && said.errors.contains("only damaged replicas") {
+        line.push_str(" --force");
+    }
+    if !said.has_succeeded() {
+        run.must(&line).await?;
+    }
     let node = &mut run.site.nodes[position];
     node.disks.retain(|disk| !old_disk.ends_with(&format!("/{disk}")));
     Ok(())

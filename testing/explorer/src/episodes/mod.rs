@@ -26,6 +26,9 @@ use crate::site::Site;
 /// A cluster grows no further, to keep seeds quick.
 const NODES_MAX: usize = 8;
 
+/// Episodes that may destroy data are drawn so many times as often as others. Many of their draws hit nothing of value.
+const DISASTER_WEIGHT: u32 = 3;
+
 /// One kind of trouble, or of work for an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Episode {
@@ -77,9 +80,9 @@ pub enum Episode {
     TakeOver,
     /// A node's files of chunks are damaged or deleted
     DamageChunks,
-    /// Every copy of a chunk is damaged
+    /// Every copy of some chunks is damaged
     Rot,
-    /// Every copy of a chunk is damaged, and a backup is made beside that
+    /// Every copy of some chunks is damaged, and a backup is made beside that
     LoseChunk,
     /// A part of a data directory is damaged or deleted
     DamageDirectory,
@@ -97,7 +100,7 @@ pub enum Episode {
     Force,
     /// A backup is made and verified, and a bucket is restored from it
     Backup,
-    /// A bit flips in a backup, and a bucket is restored from it
+    /// A bit flips in a backup, and the buckets are restored from it
     DamageBackup,
     /// Backups are made and pruned by a schedule while the cluster is rolled back
     Retain,
@@ -147,18 +150,22 @@ impl Episode {
             | Self::TakeOver
             | Self::DamageChunks
             | Self::DamageDirectory
-            | Self::RollBackMinority
-            | Self::RollBackMajority
-            | Self::LoseMajority => u32::from(size >= 3),
+            | Self::RollBackMinority => u32::from(size >= 3),
+            Self::RollBackMajority | Self::LoseMajority => DISASTER_WEIGHT * u32::from(size >= 3),
             // A larger cluster has groups that the survivor lacks.
-            Self::Force => u32::from(size == 3),
+            Self::Force => DISASTER_WEIGHT * u32::from(size == 3),
+            Self::Rot
+            | Self::LoseChunk
+            | Self::DamageBackup
+            | Self::RollBackAll
+            | Self::RollForward
+            | Self::Retain
+            | Self::FallBack => DISASTER_WEIGHT,
             Self::Blackout
             | Self::WrongClocks
             | Self::RollingRestart
             | Self::Recode
             | Self::SwapDisk
-            | Self::RollBackAll
-            | Self::RollForward
             | Self::Backup
             | Self::Restore
             | Self::Switch
@@ -166,11 +173,6 @@ impl Episode {
             | Self::Configure
             | Self::Undelete
             | Self::Notify
-            | Self::Rot
-            | Self::LoseChunk
-            | Self::DamageBackup
-            | Self::Retain
-            | Self::FallBack
             | Self::Revoke
             | Self::Rights => 1,
         }
@@ -223,7 +225,7 @@ impl Episode {
             Self::SwapDisk => disks::swap(run).await,
             Self::TakeOver => disks::take_over(run).await,
             Self::DamageChunks => damage::chunks(run).await,
-            Self::Rot => damage::every_copy_of_a_chunk(run).await,
+            Self::Rot => damage::every_copy_of_chunks(run).await,
             Self::LoseChunk => backups::beside_lost_chunk(run).await,
             Self::DamageDirectory => damage::data_directory(run).await,
             Self::RollBackMinority => rollbacks::minority(run).await,
