@@ -16,6 +16,9 @@ pub(crate) const PANIC_CODE: i32 = 101;
 /// How long the operator waits for a command before pressing Ctrl-C.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(5);
 
+/// The variables of the instrumented program that `tests/simulation` builds. Any other program ignores them.
+const PASSED_VARIABLES: [&str; 2] = ["ONEFOLD_PLANTED", "LLVM_PROFILE_FILE"];
+
 pub(crate) struct Said {
     pub(crate) line: String,
     /// A command that was killed has none.
@@ -54,6 +57,9 @@ pub(crate) fn note(step: impl Display) {
 pub(crate) fn onefold(program: &Path) -> Command {
     let mut command = Command::new(program);
     command.env_clear().env("HOME", std::env::temp_dir()).env("TMPDIR", std::env::temp_dir());
+    for name in PASSED_VARIABLES {
+        command.envs(std::env::var_os(name).map(|value| (name, value)));
+    }
     command.stdin(Stdio::null()).kill_on_drop(true);
     command
 }
