@@ -78,6 +78,10 @@ def find(
 
     drawn = f"--drawn={len(run.episodes)}"
     control = program.explore(explorer, variables, SIZE, f"--seed={seed}", drawn)
+    # The draws depend on the nodes' files, which the bug may have changed.
+    if control.violation is None and control.episodes != run.episodes:
+        named = f"--episode={','.join(run.episodes)}"
+        control = program.explore(explorer, variables, SIZE, f"--seed={seed}", named, "--drawn=0")
     if control.violation is not None:
         print(f"{name}: seed {seed} is VIOLATED WITHOUT THE BUG\n{control.violation}")
         print(f"To replay it: {control.replay}", flush=True)
