@@ -2,6 +2,7 @@
 
 #![expect(unsafe_code, reason = "no crate of the program wraps these calls")]
 
+mod alarm;
 mod clock;
 mod guest;
 mod poll;
@@ -9,6 +10,7 @@ mod seccomp;
 
 use rustix::io::Errno;
 
+pub(super) use self::alarm::Alarm;
 pub(super) use self::clock::GuestClock;
 pub(super) use self::guest::Guest;
 pub(super) use self::poll::{Poller, is_ready};
