@@ -213,8 +213,8 @@ async fn until_drained(client: &Client, disk: &DiskArgs) -> anyhow::Result<()> {
         {
             bail!(
                 "the disk has only damaged replicas left, which cannot be read or fit on no other disk of the node. Add a \
-                 disk if room is short, or restore or delete the files that `onefold fs unavailable` names; the drain then \
-                 goes on by itself. `onefold disk remove --force` leaves the replicas on the disk"
+                 disk if room is short, or restore or delete the files that `onefold fs unavailable` names. The drain goes on by itself once the \
+                 deleted files can no longer be undeleted. `onefold disk remove --force` leaves the replicas on the disk"
             );
         }
         progress.rename(match moved.elapsed() < STALLED_AFTER {

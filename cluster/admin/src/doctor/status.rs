@@ -6,8 +6,8 @@ use onefold_types::{GroupId, NodeId};
 
 use super::Severity::{Failure, Warning};
 use super::{Check, Finding};
-use crate::ClusterReport;
-use crate::words::{bytes, counted};
+use crate::words::{bytes, counted, duration};
+use crate::{ClusterReport, NodeState};
 
 /// Seconds that a disk may take for one write before somebody should look at it.
 const WRITING_S_MAX: u64 = 3;
@@ -29,6 +29,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         let problem = format!("node {node} does not answer: {reason}");
         let remedy = match leaders.get(&GroupId::SYSTEM).filter(|_| is_led(&GroupId::SYSTEM)) {
             _ if forked.contains(&node) => "keep its disks, and first get its other history out".to_owned(),
+            Some(_) if all_are_led && is_removal_stuck(cluster, node) => format!("start it, since its removal waits for chunks of which no other node has an intact copy. If it is gone for good, `onefold fs unavailable` lists the files that are lost, and `onefold node remove {node} --force` ends the removal"),
             Some(_) if all_are_led => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
             Some(_) => "start it; if it is gone for good, keep its disks, and run `onefold node revive` before you remove any node".to_owned(),
             None => "start it, with --join if the others have new addresses; if a majority is gone for good, start all survivors and run `onefold node revive`, or promote a standby. The last resorts are --force-new-cluster, and restoring a backup into a new cluster".to_owned(),
@@ -80,17 +81,29 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     found
 }
 
+/// Whether a silent node is being removed, and cannot leave although all others answer.
+fn is_removal_stuck(cluster: &ClusterReport, node: NodeId) -> bool {
+    let Some(member) = cluster.registry.iter().find(|member| member.node == node) else {
+        return false;
+    };
+    let Some(files) = &cluster.files else { return false };
+    let is_only_silent_one = cluster.statuses().count() + 1 == cluster.nodes.len();
+    let has_only_lost_chunks =
+        member.chunks_left.is_some_and(|left| (1..=files.chunks_unavailable).contains(&left));
+    member.state == NodeState::Removing && is_only_silent_one && has_only_lost_chunks
+}
+
 /// The check of files has a result for every group only if `all_leaders_answer`.
 fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> {
-    let are_files_readable = all_leaders_answer
-        && cluster.file_check().is_some_and(|check| check.is_clean() && check.age_s == 0);
-    let (severity, problem, remedy) = match &cluster.files {
-        None => (
+    let clean_check = cluster.file_check().filter(|check| all_leaders_answer && check.is_clean());
+    let clean_age_s = clean_check.map(|check| check.age_s);
+    let (severity, problem, remedy) = match (&cluster.files, clean_age_s) {
+        (None, _) => (
             Failure,
             "the file system does not answer".to_owned(),
             "it does once the group files has a leader",
         ),
-        Some(files) if files.chunks_unavailable > 0 && are_files_readable => (
+        (Some(files), Some(0)) if files.chunks_unavailable > 0 => (
             Warning,
             format!(
                 "every file can be read, but the cluster has no intact copy of {} on a working disk",
@@ -98,7 +111,17 @@ fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> 
             ),
             "bring back the disks that have failed, if there are any. Only removed files and unfinished uploads have lost data, and this ends when those expire",
         ),
-        Some(files) if files.chunks_unavailable > 0 => (
+        // Among many files or distant zones no check is that young, and the chunks may have been lost since.
+        (Some(files), Some(age_s)) if files.chunks_unavailable > 0 => (
+            Failure,
+            format!(
+                "the cluster has no intact copy of {} on a working disk; every file could be read {} ago",
+                counted(files.chunks_unavailable, "chunk"),
+                duration(age_s)
+            ),
+            "bring back the nodes and disks that are missing, and restore the files that `onefold fs unavailable` lists. If it lists none, only removed files and unfinished uploads have lost data, and this ends when those expire",
+        ),
+        (Some(files), _) if files.chunks_unavailable > 0 => (
             Failure,
             format!(
                 "{} chunks have no replica on a running node, or too few fragments",
@@ -106,7 +129,7 @@ fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> 
             ),
             "bring back the nodes and disks that hold them; if none is missing or they are gone for good, restore the files from a backup. `onefold fs unavailable` lists them",
         ),
-        Some(files) if files.chunks_under_replicated > 0 => (
+        (Some(files), _) if files.chunks_under_replicated > 0 => (
             Warning,
             format!(
                 "the cluster has {}",
@@ -114,7 +137,7 @@ fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> 
             ),
             UNDER_REPLICATED_REMEDY,
         ),
-        Some(_) => return None,
+        (Some(_), _) => return None,
     };
     Some(Finding::new(severity, Check::Replicas, problem, remedy))
 }

@@ -132,6 +132,38 @@ fn no_removal_is_advised_by_a_leader_that_has_just_lost_its_majority() {
 }
 
 #[test]
+fn force_is_advised_only_for_a_removal_that_waits_for_lost_chunks_alone() {
+    let advises_force = |state, chunks_left, silent: &[usize]| {
+        let mut facts = healthy(5);
+        for node in silent {
+            stop(&mut facts, *node);
+        }
+        facts.members[4].state = state;
+        facts.members[4].chunks_left = Some(chunks_left);
+        facts.status.files.as_mut().expect("they answer").chunks_unavailable = 2;
+        judge(&facts).iter().any(|found| found.remedy.contains("node remove 5 --force"))
+    };
+    assert!(advises_force(NodeState::Removing, 2, &[5]));
+    assert!(!advises_force(NodeState::Removing, 3, &[5]));
+    assert!(!advises_force(NodeState::Removing, 2, &[4, 5]));
+    assert!(!advises_force(NodeState::Active, 2, &[5]));
+}
+
+#[test]
+fn lost_chunks_are_a_failure_unless_the_files_have_just_been_checked() {
+    let finding = |age_s| {
+        let mut facts = healthy(3);
+        facts.status.files.as_mut().expect("they answer").chunks_unavailable = 2;
+        let mut report = ClusterReport::from(facts);
+        report.nodes[0].file_check.get_or_insert_default().age_s = age_s;
+        troubles(&report).remove(0)
+    };
+    assert_eq!(finding(0).severity, Warning);
+    assert_eq!(finding(3).severity, Failure);
+    assert!(finding(3).problem.ends_with("every file could be read 3 s ago"));
+}
+
+#[test]
 fn restores_of_parts_are_named_unless_the_whole_cluster_is_closed() {
     let mut facts = healthy(3);
     examined(&mut facts, 1).health.keyspaces_closed.push(GroupId::KV);
