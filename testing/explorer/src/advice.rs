@@ -60,6 +60,7 @@ impl Finding {
     /// It lasts until the removed files expire, which takes a day.
     fn is_about_removed_files(&self) -> bool {
         self.problem.starts_with("every file can be read")
+            || self.problem.contains("; every file could be read")
     }
 
     fn is_about_damage(&self) -> bool {
@@ -95,7 +96,10 @@ async fn follow_doctor(run: &mut Run, matters: fn(&Finding) -> bool) -> anyhow::
         let is_content = were_all_running && findings.is_empty();
         content_looks = if is_content { content_looks + 1 } else { 0 };
         pause = if is_content { LOOK_PAUSE_MIN } else { LOOK_PAUSE_MAX.min(pause * 2) };
-        ensure!(is_content || Instant::now() < give_up, "the cluster does not heal: {findings:#?}");
+        if !is_content && Instant::now() >= give_up {
+            let status = run.site.ask("status").await?.output;
+            bail!("the cluster does not heal: {findings:#?}\n{status}");
+        }
 
         due_at.retain(|remedy, _| findings.iter().any(|finding| finding.remedy == *remedy));
         for Finding { problem, remedy, .. } in &findings {
@@ -187,7 +191,7 @@ fn applies(run: &Run, line: &str) -> anyhow::Result<bool> {
         {
             bail!("the cluster advises `onefold {line}`, although nothing was rolled back")
         }
-        ["node", "remove", id, "--force"] => is_gone(id) && run.harm.may_lose_files,
+        ["node", "remove", id, "--force"] => is_gone(id) && run.has_lost_data,
         ["node", "remove", id] => is_gone(id),
         ["node", "revive", "--lost", ids] => ids.split(',').all(is_gone),
         // These name a command without being one.

@@ -72,8 +72,7 @@ fn explore_many(arguments: &Arguments) -> anyhow::Result<bool> {
             println!("seed {seed}: {}", said.lines().last().unwrap_or_default());
         } else {
             failures += 1;
-            let violation = said.rfind("Error:").map_or(&*said, |start| &said[start..]);
-            println!("seed {seed}: VIOLATED\n{violation}To replay it: {command:?}");
+            println!("seed {seed}: VIOLATED\n{}To replay it: {command:?}", last_episode_in(&said));
         }
         if arguments.twice && command.output()?.stderr != output.stderr {
             bail!("seed {seed} has given two traces: {command:?}");
@@ -81,4 +80,11 @@ fn explore_many(arguments: &Arguments) -> anyhow::Result<bool> {
     }
     println!("{failures} seeds failed; episodes: {episodes:?}");
     Ok(failures == 0)
+}
+
+/// The steps of the last episode, and how the run has ended.
+fn last_episode_in(said: &str) -> &str {
+    let title = said.rfind(" == ").unwrap_or(0);
+    let line_start = said[..title].rfind('\n').map_or(0, |newline| newline + 1);
+    &said[line_start..]
 }
