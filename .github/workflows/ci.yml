@@ -55,8 +55,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [demo, torture_sizes, torture_faults, torture_workloads, explore, released, ignored_clusters, ignored_others,
-          languages, relay, zones, kernel, upgrade, packages, manual, simulators, fuzz]
+        step: [demo, torture_sizes, torture_faults, torture_workloads, explore, planted, coverage, released,
+          ignored_clients, ignored_jobs, ignored_security, ignored_mounts, ignored_clusters, ignored_others,
+          languages, frameworks, relay, zones, kernel, upgrade, packages, console, manual, simulators, properties, fuzz]
     container:
       image: rust:1.95-bookworm
       options: --privileged --init

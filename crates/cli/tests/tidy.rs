@@ -151,6 +151,18 @@ fn checks_install_run_and_test_as_the_readme_says() {
 }
 
 #[test]
+fn the_hosted_workflow_runs_every_long_step() {
+    let words_between = |path: &str, opening: &str, closing: char| {
+        let text = fs::read_to_string(root().join(path)).expect("it exists");
+        let (_, rest) = text.split_once(opening).expect("it lists the steps");
+        let (list, _) = rest.split_once(closing).expect("the list ends");
+        Vec::from_iter(list.replace(',', " ").split_whitespace().map(str::to_owned))
+    };
+    let hosted = words_between(".github/workflows/ci.yml", "step: [", ']');
+    assert_eq!(hosted, words_between(".ci/long", "\nall=(", ')'));
+}
+
+#[test]
 fn the_client_is_built_without_what_only_nodes_need() {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let tree = std::process::Command::new(cargo)

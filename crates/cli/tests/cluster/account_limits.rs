@@ -98,6 +98,7 @@ fn a_restored_quota_holds_for_the_first_write() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn limits_hold_over_nodes_groups_and_a_restart() {
     let Some(curl) = onefold_untested::program("/usr/bin/curl") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -63,6 +63,7 @@ fn noise(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn works_against_each_node() {
     let Some(program) = onefold_untested::program("/usr/bin/aws") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -41,6 +41,7 @@ fn vault(cluster: &LocalCluster) -> String {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn three_nodes_under_load_are_backed_up_to_s3_wiped_and_restored_as_two() {
     if !has(&["curl"]) {
         return;
@@ -173,6 +174,7 @@ fn parts_come_back_beside_what_is_there_and_bad_backups_are_refused() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn the_schedule_outlives_the_node_that_runs_it_and_tells_of_failures() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

@@ -107,6 +107,7 @@ fn sync_replaces_an_unreadable_file_and_doctor_finds_a_backup_without_its_packs(
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
     let mut site = two_clusters();
     site.must(&at(1, "onefold fs put a /docs/a; onefold fs put c /docs/kept"));

@@ -5,6 +5,7 @@ use onefold_hypervisor::simulated;
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn files_beyond_their_code_are_named_and_come_back_with_their_fragments() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

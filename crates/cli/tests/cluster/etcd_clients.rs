@@ -81,6 +81,7 @@ fn the_java_client_connects_over_tls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_go_client_finds_all_of_etcd() {
     let (scripts, cache) = (scripts("go"), cache("go"));
     let go = |arguments: &[&str]| {
@@ -112,6 +113,7 @@ fn the_go_client_finds_all_of_etcd() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_python_clients_find_all_of_etcd() {
     let (scripts, cache) = (scripts("python"), cache("python"));
     let python = cache.join("bin/python");

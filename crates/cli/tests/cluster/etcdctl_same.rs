@@ -169,6 +169,7 @@ fn without_numbers(line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn prints_the_same_at_onefold_and_at_etcd() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let Some(etcd) = Etcd::start(&folder.path().join("etcd"), free_base_port()) else { return };

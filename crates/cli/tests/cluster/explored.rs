@@ -53,24 +53,28 @@ fn among_zones(nodes: usize, episodes: &[Episode]) {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn four_nodes_in_three_zones_serve_without_a_link_and_without_a_zone() {
     among_zones(4, &[Episode::BreakLink, Episode::LoseZone]);
 }
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn leaders_return_to_the_preferred_zone() {
     among_zones(3, &[Episode::PreferZone]);
 }
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn each_of_two_sites_serves_with_the_tie_breaker_alone() {
     among_zones(5, &[Episode::TieBreaker]);
 }
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_pair_loses_no_answer_with_a_zone_whose_link_broke_first() {
     among_zones(5, &[Episode::PartPair; 3]);
 }

@@ -32,6 +32,7 @@ fn minio_equals_its_source_although_nodes_die_and_the_bucket_moves() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_faulty_target_loses_nothing_and_a_reader_exports_what_it_may_read() {
     if !has(&["python3"]) {
         return;

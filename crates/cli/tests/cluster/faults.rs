@@ -42,6 +42,7 @@ fn acknowledged_writes_survive_the_death_of_each_leader() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_is_told_to_stop_answers_what_it_was_asked() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
@@ -66,6 +67,7 @@ fn a_leader_that_is_told_to_stop_answers_what_it_was_asked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_written_while_a_node_dies_are_whole_or_refused() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

@@ -69,6 +69,7 @@ fn read(path: &Path) -> String {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn file_commands_do_what_their_users_expect() {
     let (folder, data) = (tempfile::tempdir(), tempfile::tempdir());
     let (folder, data) = (folder.expect("a folder"), data.expect("a folder"));

@@ -201,6 +201,7 @@ fn garbage_at_the_peer_port_is_counted_said_once_and_harms_nobody() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_copied_data_folder_is_refused_while_the_original_runs_and_later() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
@@ -248,6 +249,7 @@ fn a_copied_data_folder_is_refused_while_the_original_runs_and_later() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_or_foreign_log_keeps_its_node_down_and_the_others_serve() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
@@ -346,6 +348,7 @@ fn a_damaged_or_foreign_log_keeps_its_node_down_and_the_others_serve() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_majority_that_has_moved_finds_the_others_again() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

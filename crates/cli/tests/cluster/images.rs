@@ -146,6 +146,7 @@ pub fn refuses(cluster: &LocalCluster, folder: &Path, commands: &str, words: &st
 
 #[simulated]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_image_is_one_moment_across_all_groups() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 4);
@@ -182,6 +183,7 @@ async fn an_image_is_one_moment_across_all_groups() {
 
 #[simulated]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_image_is_loaded_whole_or_in_part_and_never_shown_half() {
     let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
     let (here, old) = (folders[0].path(), LocalCluster::start(folders[0].path(), 3));

@@ -25,6 +25,7 @@ fn minio_is_imported_under_writes_and_boto3_finds_no_difference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_faulty_source_loses_nothing_and_only_administrators_import() {
     if !has(&["curl", "openssl", "python3"]) {
         return;
@@ -45,6 +46,7 @@ fn a_faulty_source_loses_nothing_and_only_administrators_import() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_import_outlasts_an_outage_shows_in_the_status_and_keeps_version_ids() {
     let Some(python) = python() else { return };
     let mut site = Site::new();

@@ -60,6 +60,7 @@ fn random_changes(random: &mut SmallRng) -> String {
 
 #[simulated]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_standby_and_backups_read_only_the_changes_and_miss_none() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a temporary folder"));
     let here = folders[0].path();

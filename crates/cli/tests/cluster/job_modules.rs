@@ -42,6 +42,7 @@ fn coordinator(cluster: &LocalCluster) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_empty_folder_leads_to_a_job_that_survives() {
     if !onefold_untested::rust_target("wasm32-unknown-unknown") {
         return;

@@ -220,6 +220,7 @@ fn count(address: &str, keyspace: &str) -> u64 {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn keyspaces_survive_the_loss_of_nodes_and_move_when_nodes_go() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

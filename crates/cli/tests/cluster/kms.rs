@@ -63,6 +63,7 @@ impl Drop for Server {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_named_key_holds_for_s3_for_fs_and_for_jobs() {
     if !has(&["curl", "python3"]) {
         return;
@@ -121,6 +122,7 @@ fn a_named_key_holds_for_s3_for_fs_and_for_jobs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_in_vault_is_useless_without_vault_and_nodes_start_without_it() {
     if !has(&["curl", "python3"]) {
         return;
@@ -166,6 +168,7 @@ fn a_key_in_vault_is_useless_without_vault_and_nodes_start_without_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn keys_come_along_to_a_standby_and_with_what_is_restored() {
     if !has(&["curl", "python3"]) {
         return;

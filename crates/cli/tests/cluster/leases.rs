@@ -32,6 +32,7 @@ fn is_there(cluster: &LocalCluster) -> bool {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn time_in_which_nobody_could_renew_a_lease_does_not_count() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
@@ -50,6 +51,7 @@ fn time_in_which_nobody_could_renew_a_lease_does_not_count() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_wakes_up_ends_no_lease_that_was_renewed_elsewhere() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

@@ -105,6 +105,7 @@ fn lost(address: &str, written: u64) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_nodes_become_five_and_three_again_under_load() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
@@ -185,6 +186,7 @@ fn a_member_that_lost_its_folder_comes_back_as_another_node() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn nodes_that_start_without_their_mounts_come_back_with_their_data() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();
@@ -360,6 +362,7 @@ fn a_drained_node_leads_nothing_and_holds_no_files() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn leaders_are_spread_over_the_nodes() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

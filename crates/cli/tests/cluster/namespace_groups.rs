@@ -42,6 +42,7 @@ fn path(text: &str) -> FilePath {
 
 #[simulated]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();
@@ -142,6 +143,7 @@ async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
 
 #[simulated]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn what_works_across_buckets_works_across_groups() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();

@@ -22,6 +22,7 @@ fn has_metric(cluster: &LocalCluster, name: &str, value: u64) -> String {
 
 #[simulated]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn packed_files_cause_no_events_and_are_not_copied_again() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a temporary folder"));
     let here = folders[0].path();

@@ -122,6 +122,7 @@ fn put(address: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_clusters_own_groups_move_away_and_back_under_load_and_no_client_notices() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 5);

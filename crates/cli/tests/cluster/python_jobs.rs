@@ -76,6 +76,7 @@ fn the_pages_run_as_they_stand() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn values_stay_and_bad_jobs_are_told() {
     run_locally("Quick");
 }

@@ -93,6 +93,7 @@ fn lost_nodes_return(site: &mut Site, flags: &str) {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in_place() {
     let mut site = plain_three();
     let port = site.base_port + 60;
@@ -157,6 +158,7 @@ fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn an_encrypted_survivor_is_read_and_forced_with_its_key() {
     let (key, mut site) = ("--encryption-key-file key", Site::new());
     site.must("(umask 077; head -c 32 /dev/urandom | base64 >key)");
@@ -209,6 +211,7 @@ fn stopped_nodes_with_keys_of_their_own_are_read_together() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
     let mut site = plain_three();
     site.must(&at(1, FILL));

@@ -17,16 +17,19 @@ fn check(script: &str, flags: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_data_of_level_1_is_read_back_from_every_node() {
     check("level1.py", &[]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_encrypted_nodes_and_the_backups_of_level_2_are_read_back() {
     check("level2.py", &[]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_seven_nodes_and_the_backups_of_level_3_are_read_back() {
     check("level3.py", &[]);
 }

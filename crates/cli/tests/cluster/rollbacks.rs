@@ -56,6 +56,7 @@ fn nodes_of_group(site: &Site, is_meant: impl Fn(&Value) -> bool) -> Vec<u16> {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_running_node_outside_system_follows_that_group_back() {
     let mut site = Site::new();
     site.found(1, ONE_GROUP);
@@ -99,6 +100,7 @@ fn a_running_node_outside_system_follows_that_group_back() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn two_survivors_with_two_histories_are_told_how_to_choose_one() {
     let mut site = Site::of_three("");
     kill_and(&mut site, &[1, 2], SAVE);

@@ -79,6 +79,7 @@ fn boto3_with_large_transfers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn parquet_through_s3fs_pyarrow_duckdb_and_polars() {
     run_script("analytics.py", &[]);
 }
@@ -95,6 +96,7 @@ fn tree(root: &Path, files: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn s3cmd_puts_gets_syncs_and_tells() {
     let Some(program) = onefold_untested::program("/usr/bin/s3cmd") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -178,6 +180,7 @@ fn rclone_syncs_and_checks(files: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rclone_syncs_and_checks_a_tree() {
     rclone_syncs_and_checks(400);
 }

@@ -144,6 +144,7 @@ fn one_key_is_one_request_at_every_node_and_for_one_host() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_primary_goes_to_its_preferred_zone_and_returns_there() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster =
@@ -171,6 +172,7 @@ fn a_primary_goes_to_its_preferred_zone_and_returns_there() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_backup_leaves_the_zone_of_its_primary_when_another_is_back() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster =
@@ -217,6 +219,7 @@ fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_lo
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn what_a_program_read_of_the_cluster_comes_back_from_an_increment_and_a_large_record() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

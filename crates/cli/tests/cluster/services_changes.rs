@@ -13,6 +13,7 @@ fn refusal(cluster: &LocalCluster, words: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_come_with_a_program_and_never_replace_what_it_has_written() {
     let Some(module) = build_handler() else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -51,6 +52,7 @@ fn files_come_with_a_program_and_never_replace_what_it_has_written() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_service_keeps_its_memory_when_its_mode_or_its_bound_changes() {
     let Some(module) = build_handler() else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");

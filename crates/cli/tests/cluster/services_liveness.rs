@@ -234,6 +234,7 @@ pub struct Counter {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_majority() {
     let mut nodes = Nodes::start(7, &[]);
     let mut counters = ["a", "b", "c"].map(|name| nodes.deploy(name, "durable"));

@@ -94,6 +94,7 @@ fn counter(load: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_service_keeps_its_state_through_upgrades_and_when_all_nodes_are_stopped() {
     if onefold_untested::program("curl").is_none() {
         return;

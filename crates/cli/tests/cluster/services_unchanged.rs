@@ -82,6 +82,7 @@ fn kill_two_primaries(cluster: &mut LocalCluster, visits: &mut usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_component_counts_on_through_two_kills_and_a_restore() {
     let Some(module) = build_handler() else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");

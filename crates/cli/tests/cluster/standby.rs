@@ -46,6 +46,7 @@ fn count(cluster: &mut LocalCluster, folder: &Path) -> String {
 
 #[simulated]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_standby_is_switched_to_and_back_and_promoted() {
     let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
     let here = folders[0].path();
@@ -153,6 +154,21 @@ async fn a_standby_is_switched_to_and_back_and_promoted() {
     until(&mut second, here, "(onefold doctor || true) | grep 'failure *writes.*lag-max'");
     must(&second, here, &format!("onefold standby forget {standby}"));
     until(&mut second, here, "onefold kv put a 1");
+}
+
+#[simulated]
+#[test]
+fn a_switch_brings_the_last_write_and_closes_the_former_primary() {
+    let mut site = Site::new();
+    for node in [1, 2] {
+        site.start(node, "");
+        site.until(&format!("grep 'is ready' n{node}.log"));
+    }
+    site.must("onefold --endpoint $PEER2 standby follow --from $PEER1");
+    site.must("onefold --endpoint $PEER1 kv put colour blue");
+    site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold standby switch; onefold kv put size 1");
+    site.must("onefold --endpoint $PEER2 kv get colour | grep blue");
+    site.must("fails onefold --endpoint $PEER1 kv put colour red 2>said; grep 'is a standby' said");
 }
 
 #[simulated]

@@ -109,6 +109,7 @@ fn a_moved_bucket_serves_without_its_former_group() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn groups_without_a_majority_are_revived_while_the_rest_serves() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();

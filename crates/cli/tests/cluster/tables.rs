@@ -31,6 +31,7 @@ fn run_locally(python: impl AsRef<Path>, check: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn parquet_is_read_and_written_as_pyarrow_duckdb_and_polars_do() {
     let Some(python) = python() else { return };
     run_locally(python, "local");

@@ -52,6 +52,7 @@ const ALL_SYSTEMS: [&str; 11] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn clients_of_all_systems_see_nothing_wrong_under_kills_and_partitions() {
     let report = clean_run("--seconds 20 --faults kill,partition", &ALL_SYSTEMS);
     assert_eq!(report["looked"]["copies"], 3);

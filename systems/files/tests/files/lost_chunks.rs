@@ -95,14 +95,11 @@ async fn a_chunk_that_only_a_writer_holds_is_repaired() {
     })
     .await;
     // The disks are replaced one after the other, so that no first replica is left.
-    let holds = async |cluster: &Cluster, node| {
-        let has_all = || async { holders(cluster, node..=node, 6 << 20).first().copied() };
-        eventually("the node has a replica", has_all).await;
-    };
-
     replace_disks(&mut cluster, &[2]).await;
     cluster.set_leaving(&[1]);
-    holds(&cluster, 2).await;
+    // The last appends may not have been acknowledged, so the chunk may be sealed before them.
+    let has_a_piece = || async { holders(&cluster, 2..=2, 1 << 20).first().copied() };
+    eventually("the node has a replica", has_a_piece).await;
     eventually("the new replica counts", || async {
         let usage = files.usage().await.ok()?;
         (usage.chunks_under_replicated == 0 && usage.repairs_running == 0).then_some(())

@@ -11,6 +11,7 @@ fn scope(name: &str) -> Scope {
 
 /// Everything within the depth of each scope, which takes seconds.
 #[test]
+#[ignore = "slow"]
 fn every_interleaving_within_the_ordinary_depth_holds() {
     for scope in Scope::all() {
         let report = check::run(&scope, None, scope.depth, STATES_MAX, |_| {});
@@ -50,6 +51,7 @@ fn first_broken(bug: Bug, scope: &Scope, depth: u32) -> (&'static str, usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_put_in_on_purpose_is_found_by_a_shortest_trace() {
     let prompt = |name| Scope { has_slow_disks: false, ..scope(name) };
     // Server 3 is the one of figure 8 that overwrites; nobody has to crash for it.

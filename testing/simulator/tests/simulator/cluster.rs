@@ -60,6 +60,7 @@ fn different_seeds_are_different_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_put_in_on_purpose_is_found() {
     let hints = [
         (Sabotage::ForgetVote, 33),

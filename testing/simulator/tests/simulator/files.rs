@@ -64,6 +64,7 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
 const SEEDS_TO_FIND_A_BUG: u64 = 200;
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_put_in_on_purpose_is_found() {
     let hints = [
         (Sabotage::SyncRetried, 3),

@@ -430,6 +430,7 @@ fn moves_end_whichever_source_target_or_controller_dies_on_the_way() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_keyspaces_spread_over_five_hundred_nodes() {
     let mut cluster = Cluster::new(500, 1000);
     cluster.run(45);

@@ -59,6 +59,7 @@ fn the_root_login_of_a_node_with_a_key_is_renewed_and_ends_with_the_process() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
     if !has(&["curl"]) {
         return;

@@ -13,26 +13,31 @@ fn run_script(name: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_temporary_key_has_no_more_rights_than_its_origin() {
     run_script("temporary_keys.py");
 }
 
 #[test]
+#[ignore = "slow"]
 fn programs_get_keys_for_valid_tokens_of_bound_subjects() {
     run_script("programs.py");
 }
 
 #[test]
+#[ignore = "slow"]
 fn people_have_access_while_their_provider_vouches_for_them() {
     run_script("people.py");
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_was_revoked_stays_so_and_any_name_is_text() {
     run_script("revocation.py");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_second_import_gives_back_nothing_that_was_taken_away() {
     run_script("second_import.py");
 }

@@ -67,6 +67,7 @@ fn a_token_lets_one_node_in_and_nobody_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn users_may_do_what_their_role_says_until_they_are_removed() {
     let site = Site::of_three("");
     site.must("for role in admin operator client; do onefold user add $role --role $role | onefold login --login $role; done");
@@ -106,6 +107,7 @@ fn users_may_do_what_their_role_says_until_they_are_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_port_serves_while_its_certificates_are_renewed() {
     if !has(&["etcdctl", "aws", "curl"]) {
         return;

@@ -74,6 +74,7 @@ fn change_etcd_users(site: &Site, changes: impl IntoIterator<Item = AuthChange>)
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_service_has_the_present_rights_of_who_supplied_its_module() {
     let site = Site::of_three("");
     add_user(&site, "ann", "member");
@@ -174,6 +175,7 @@ fn a_service_without_an_owner_goes_on_until_it_is_taken_over_and_then_obeys_etcd
 }
 
 #[test]
+#[ignore = "slow"]
 fn jobs_and_scheduled_backups_end_with_the_rights_of_their_owners() {
     let site = one_node("--tls --job-sandbox off");
     add_user(&site, "ada", "admin");
@@ -211,6 +213,7 @@ fn jobs_and_scheduled_backups_end_with_the_rights_of_their_owners() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn what_was_revoked_at_the_second_site_stays_so_after_the_way_home() {
     let (first, second) = (one_node("--tls"), one_node("--tls"));
     // Each site has its own record of these two.

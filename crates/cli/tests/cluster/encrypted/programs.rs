@@ -3,6 +3,7 @@
 use super::{Site, has};
 
 #[test]
+#[ignore = "slow"]
 fn boto3_and_rclone_encrypt_objects_as_a_user() {
     let site = Site::for_clients("");
     site.must(

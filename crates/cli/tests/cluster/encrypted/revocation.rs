@@ -15,6 +15,7 @@ const AT_EACH_NODE: &str = r#"
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_withdrawn_grant_key_role_or_login_ends_at_every_node() {
     if !has(&["curl"]) {
         return;
@@ -352,6 +353,7 @@ fn a_restored_keyspace_has_the_etcd_users_that_it_had_last() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_keyspace_that_was_lost_is_restored_with_the_etcd_users_that_it_had_last() {
     let mut site = Site::new();
     site.found(1, "");

@@ -12,6 +12,7 @@ use crate::local_cluster::TIMEOUT;
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
     let site = Site::of_three("");
     let shell = |commands: &str| format!(r#"as() {{ onefold --login "$@"; }}; {commands}"#);

@@ -6,6 +6,7 @@ use super::Site;
 const JOB: &str = r#"job() { onefold mr run --mapper "$@" --reducers 0 -i /data/in --output /data/out --overwrite >&2; onefold fs cat /data/out/part-m-00000; };"#;
 
 #[test]
+#[ignore = "slow"]
 fn commands_see_no_data_no_network_and_no_more_than_their_limits() {
     let mut site = Site::new();
     if site.must("unshare -Urmpnf --mount-proc echo possible || true").is_empty() {

@@ -105,6 +105,7 @@ fn a_module_that_is_larger_than_a_frame_is_deployed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_gets_its_options_shows_no_secret_and_loses_memory_only_with_consent() {
     if !can_build_and_ask() {
         return;
@@ -158,6 +159,7 @@ fn a_program_gets_its_options_shows_no_secret_and_loses_memory_only_with_consent
 }
 
 #[test]
+#[ignore = "slow"]
 fn options_and_grants_come_back_from_a_backup_and_at_a_standby() {
     if !can_build_and_ask() {
         return;
@@ -190,6 +192,7 @@ fn options_and_grants_come_back_from_a_backup_and_at_a_standby() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_call_needs_the_allow_list_and_the_owners_present_grants() {
     if !can_build_and_ask() {
         return;
