@@ -28,6 +28,7 @@ ENGINES = {
 FUZZ_TARGET = re.compile(r"/fuzz(\.rs$|/)")
 
 SEEDS = range(1, 11)
+SIMULATED_TEST = r"#\[simulated\]\n(?:#.*\n)*(?:async )?fn (\w+)"
 TESTS = ROOT / "crates/cli/tests/cluster"
 
 
@@ -49,11 +50,11 @@ def check(program: Program, explorer: Path, tests: Path, seconds: int | None) ->
 
 
 def simulated_tests() -> Iterator[list[str]]:
-    """The names of the tests that are marked `#[simulated]` and not ignored, file by file."""
+    """The names of the tests that are marked `#[simulated]`, file by file."""
     for path in sorted(TESTS.rglob("*.rs")):
         module = [part for part in path.relative_to(TESTS).with_suffix("").parts if part != "mod"]
-        marked = re.findall(r"^#\[simulated\]\n(.*?)^fn (\w+)", path.read_text(), re.M | re.S)
-        yield ["::".join([*module, name]) for marks, name in marked if "#[ignore" not in marks]
+        names = re.findall(SIMULATED_TEST, path.read_text())
+        yield ["::".join([*module, name]) for name in names]
 
 
 def interleave(lists: list[Sequence[int | str]]) -> Iterator[int | str]:
@@ -67,7 +68,7 @@ def run_test(program: Program, tests: Path, variables: dict[str, str], name: str
     # Where the hypervisor cannot run, a test that is not strict would use the real clock.
     own = {"ONEFOLD_TEST_PROGRAM": str(program.path), "ONEFOLD_TEST_STRICT": "1"}
     ended = subprocess.run(
-        [tests, "--exact", name],
+        [tests, "--include-ignored", "--exact", name],
         cwd=program.source / "crates/cli",
         env=os.environ | variables | own,
         capture_output=True,

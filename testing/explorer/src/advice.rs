@@ -153,7 +153,7 @@ async fn repair(run: &Run, position: usize, last_words: &str) -> anyhow::Result<
         line = format!("{line} --encryption-key-file {KEY_FILE}");
     }
     let said = run.ask(&line).await?;
-    if !said.has_succeeded() && said.errors.contains("--force") && run.harm.may_lose_files {
+    if !said.has_succeeded() && said.errors.contains("--force") && run.has_lost_data {
         run.ask(&format!("{line} --force")).await?;
     }
     Ok(())

@@ -10,6 +10,9 @@ use clap::Parser;
 use onefold_explorer::{Choices, explore};
 use onefold_hypervisor::{host, is_guest};
 
+/// An operator whose advice does not help repeats it until the time is up.
+const STEPS_SHOWN_MAX: usize = 40;
+
 /// Runs whole clusters under faults and operators' actions, on a virtual clock, network and disk.
 #[derive(Parser)]
 struct Arguments {
@@ -72,7 +75,7 @@ fn explore_many(arguments: &Arguments) -> anyhow::Result<bool> {
             println!("seed {seed}: {}", said.lines().last().unwrap_or_default());
         } else {
             failures += 1;
-            println!("seed {seed}: VIOLATED\n{}To replay it: {command:?}", last_episode_in(&said));
+            println!("seed {seed}: VIOLATED\n{}To replay it: {command:?}", summary_of(&said));
         }
         if arguments.twice && command.output()?.stderr != output.stderr {
             bail!("seed {seed} has given two traces: {command:?}");
@@ -82,9 +85,10 @@ fn explore_many(arguments: &Arguments) -> anyhow::Result<bool> {
     Ok(failures == 0)
 }
 
-/// The steps of the last episode, and how the run has ended.
-fn last_episode_in(said: &str) -> &str {
-    let title = said.rfind(" == ").unwrap_or(0);
-    let line_start = said[..title].rfind('\n').map_or(0, |newline| newline + 1);
-    &said[line_start..]
+/// The first steps of the last episode, and how the run has ended.
+fn summary_of(said: &str) -> String {
+    let (steps, ending) = said.split_at(said.rfind("Error:").unwrap_or(0));
+    let steps = Vec::from_iter(steps.split_inclusive('\n'));
+    let title = steps.iter().rposition(|step| step.contains(" == ")).unwrap_or(0);
+    steps[title..].iter().take(STEPS_SHOWN_MAX).copied().chain([ending]).collect()
 }
