@@ -83,14 +83,12 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
 
 /// Whether a silent node is being removed, and cannot leave although all others answer.
 fn is_removal_stuck(cluster: &ClusterReport, node: NodeId) -> bool {
-    let Some(member) = cluster.registry.iter().find(|member| member.node == node) else {
-        return false;
-    };
     let Some(files) = &cluster.files else { return false };
+    let Some(chunks_left) = files.leaving.get(&node) else { return false };
+    let member = cluster.registry.iter().find(|member| member.node == node);
+    let is_removing = member.is_some_and(|member| member.state == NodeState::Removing);
     let is_only_silent_one = cluster.statuses().count() + 1 == cluster.nodes.len();
-    let has_only_lost_chunks =
-        member.chunks_left.is_some_and(|left| (1..=files.chunks_unavailable).contains(&left));
-    member.state == NodeState::Removing && is_only_silent_one && has_only_lost_chunks
+    is_removing && is_only_silent_one && (1..=files.chunks_unavailable).contains(chunks_left)
 }
 
 /// The check of files has a result for every group only if `all_leaders_answer`.

@@ -139,8 +139,9 @@ fn force_is_advised_only_for_a_removal_that_waits_for_lost_chunks_alone() {
             stop(&mut facts, *node);
         }
         facts.members[4].state = state;
-        facts.members[4].chunks_left = Some(chunks_left);
-        facts.status.files.as_mut().expect("they answer").chunks_unavailable = 2;
+        let files = facts.status.files.as_mut().expect("they answer");
+        files.leaving.insert(NodeId(5), chunks_left);
+        files.chunks_unavailable = 2;
         judge(&facts).iter().any(|found| found.remedy.contains("node remove 5 --force"))
     };
     assert!(advises_force(NodeState::Removing, 2, &[5]));
