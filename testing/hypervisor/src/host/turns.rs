@@ -12,7 +12,7 @@ use rand::RngExt;
 use rustix::io::Errno;
 
 use super::calls::{self, Birth, Step};
-use super::kernel::{Alarm, Call, Guest, GuestClock, is_ready};
+use super::kernel::{Call, Guest, GuestClock, is_ready};
 use super::scheduler::{Event, ProcessId, ThreadId, Wait};
 use super::world::{FIRST_PROCESS, MONOTONIC_START, Process, Thread, World};
 use crate::order::Machine;
@@ -26,9 +26,6 @@ const PREEMPTION_ODDS: u32 = 8;
 
 /// While threads are ready, files and deadlines are looked at before one in so many turns.
 const LOOK_ODDS: u32 = 8;
-
-/// The wait for a call does not notice that a signal has killed the process, so it ends after this time.
-const RECEIVING_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// A thread that has made no call for so long is looked at.
 const SILENCE_MS: i32 = 1000;
@@ -46,7 +43,6 @@ pub(super) struct Turns<'a> {
     pub(super) world: World,
     pub(super) calls: u64,
     simulation: &'a Simulation,
-    alarm: Alarm,
     began: Instant,
     born: u64,
     /// The first call of a thread that has just been made.
@@ -58,9 +54,7 @@ impl<'a> Turns<'a> {
     pub(super) fn begin(world: World, simulation: &'a Simulation) -> Result<Self, SimulationError> {
         let call = world.trap.receive()?;
         let began = Instant::now();
-        let alarm = Alarm::start(RECEIVING_TIME_MAX)?;
-        let mut turns =
-            Self { world, calls: 0, simulation, alarm, began, born: 0, newborn_call: None };
+        let mut turns = Self { world, calls: 0, simulation, began, born: 0, newborn_call: None };
         let guest = Guest::open(call.tid).map_err(SimulationError::Unsupported)?;
         guest.file(0).map_err(|errno| SimulationError::Unsupported(errno.into()))?;
         let first = Process {
@@ -154,13 +148,7 @@ impl<'a> Turns<'a> {
 
     /// Ends the thread's call with `result`, or lets the kernel carry it out, and waits for its next one.
     fn run_until_call(&mut self, id: ThreadId, result: Option<i64>) -> Result<(), SimulationError> {
-        let is_exit = |call: Call| [libc::SYS_exit, libc::SYS_exit_group].contains(&call.number);
-        let ends_process = self.world.thread(id).call.is_some_and(is_exit);
         self.resume(id, result)?;
-        // Polling for the call as well would have the kernel go through all parked calls twice more.
-        if !ends_process {
-            self.receive_call()?;
-        }
         self.await_call(id)?;
         calls::stamp_written_file(&mut self.world, id);
         Ok(())
@@ -222,9 +210,9 @@ impl<'a> Turns<'a> {
     }
 
     fn receive_call(&mut self) -> Result<(), SimulationError> {
-        let call = match self.alarm.interrupting(|| self.world.trap.receive()) {
+        let call = match self.world.trap.receive() {
             Ok(call) => call,
-            // A signal has taken the call back, or none has come in time.
+            // A signal has taken the call back.
             Err(Errno::NOENT | Errno::INTR) => return Ok(()),
             Err(errno) => return Err(errno.into()),
         };

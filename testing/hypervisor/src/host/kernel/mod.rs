@@ -2,7 +2,6 @@
 
 #![expect(unsafe_code, reason = "no crate of the program wraps these calls")]
 
-mod alarm;
 mod clock;
 mod guest;
 mod poll;
@@ -10,7 +9,6 @@ mod seccomp;
 
 use rustix::io::Errno;
 
-pub(super) use self::alarm::Alarm;
 pub(super) use self::clock::GuestClock;
 pub(super) use self::guest::Guest;
 pub(super) use self::poll::{Poller, is_ready};
