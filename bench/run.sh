@@ -4,7 +4,8 @@
 #   bench/run.sh [NAME]...   by default all; NAME is that of a file in results/, without its ending
 #
 # It needs root, Go, and on the path: minio, weed, kube-apiserver and rclone. It installs the other peers.
-# It takes about four hours and 60 GB of disk. It refuses to measure while other programs are at work;
+# By its loads' sizes it takes an estimated four hours and 60 GB of disk.
+# It refuses to measure while other programs are at work;
 # with BENCH_BUSY=mark it measures, and says so in the result and on the page. Further settings: common/record.sh.
 set -euo pipefail
 cd "$(dirname "$0")/common"

@@ -14,7 +14,7 @@ import certificates
 from turns import Cluster
 
 KEY, SECRET = "bench", "bench-secret"
-# Of the ports of S3, above `--port`.
+# How far the ports of S3 are above `--port`.
 SOURCE_OFFSET = 50
 TARGET_OFFSET = 2
 # In the run's folder: where MinIO finds its certificate, and the authorities that both programs trust.

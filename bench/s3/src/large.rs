@@ -136,7 +136,7 @@ struct Outcome {
 
 /// The figures of one system in one round.
 struct Turn {
-    /// Of as many of the loads as it got.
+    /// The outcome of each load that it has run.
     outcomes: Vec<Outcome>,
     /// Bytes on the disk for each byte that was put.
     space: f64,

@@ -87,7 +87,7 @@ fn write_rate(folder: &Path, source: &[u8], bytes: usize, is_direct: bool) -> Re
     Ok(mib((NODES * bytes) as u64) / start.elapsed().as_secs_f64())
 }
 
-/// Of the cipher that the client offers, in records of TLS's size.
+/// The speed of the cipher that the client offers, in records of TLS's size.
 fn cipher_rate() -> Result<f64> {
     let mut openssl = Command::new("openssl");
     openssl.args(["speed", "-mr", "-seconds", "1", "-bytes", "16384", "-evp", "aes-128-gcm"]);

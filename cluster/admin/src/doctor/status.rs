@@ -109,7 +109,7 @@ fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> 
             ),
             "bring back the disks that have failed, if there are any. Only removed files and unfinished uploads have lost data, and this ends when those expire",
         ),
-        // Among many files or distant zones no check is that young, and the chunks may have been lost since.
+        // A check of many files, or across distant zones, takes over a second. Files may have been lost since it began.
         (Some(files), Some(age_s)) if files.chunks_unavailable > 0 => (
             Failure,
             format!(
