@@ -12,7 +12,7 @@ use onefold_raft::{Position, Revive};
 use onefold_types::{GroupId, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{KeyspaceState, Revival, RevivedGroup, group_name};
+use crate::api::{KeyspaceState, Revival, RevivedGroup};
 use crate::catalog::Catalog;
 use crate::placement::COMMON_GROUPS;
 use crate::words::list;
@@ -88,7 +88,7 @@ impl Plan {
             {
                 continue;
             }
-            let name = record.map_or_else(|| group_name(group), |record| record.name.clone());
+            let name = catalog.name_of(group);
             let replicas =
                 survey.iter().filter_map(|(node, replicas)| Some((*node, replicas.get(&group)?)));
             let placed = record.map(|record| &record.members);

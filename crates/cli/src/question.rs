@@ -11,6 +11,7 @@ use crate::disk::DiskCommand;
 use crate::fs::FsCommand;
 use crate::kms::KmsCommand;
 use crate::node::NodeCommand;
+use crate::output::bytes;
 use crate::s3::S3Command;
 use crate::security::providers::ProviderCommand;
 use crate::security::users::{GroupCommand, UserCommand};
@@ -90,6 +91,11 @@ pub fn consequence(command: &Command) -> Option<String> {
         Command::Fs(FsCommand::Rm { paths, for_good: true, .. }) => {
             format!("removes {} permanently", paths.join(", "))
         }
+        Command::Fs(FsCommand::Truncate { path, size }) => {
+            format!("removes all that {path} has beyond {}", bytes(*size))
+        }
+        Command::Fs(FsCommand::Sync(arguments)) => arguments.consequence()?,
+        Command::Fs(FsCommand::Export(arguments)) => arguments.consequence()?,
         Command::Fs(FsCommand::Groups(arguments)) => arguments.consequence()?,
         Command::Service(command) => match &**command {
             ServiceCommand::Remove { name, .. } => {

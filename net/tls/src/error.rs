@@ -42,7 +42,7 @@ pub enum TlsError {
     },
     /// The text is no token.
     #[error(
-        "this is not a complete token; copy all that `onefold node invite` or `onefold user add` printed"
+        "this is not a complete token; copy all that `onefold node invite` or `onefold user create` printed"
     )]
     Token,
     /// The library does not take it.

@@ -188,7 +188,7 @@ impl Job {
                 if name == "notification" {
                     // Every imported object would be announced as new.
                     warning +=
-                        "; after the last import, run `onefold s3 webhook add` and set it again";
+                        "; after the last import, run `onefold s3 webhook create` and set it again";
                 }
                 self.run.report().warn(&warning);
             }

@@ -140,8 +140,10 @@ pub async fn open_or_replace_table(
     };
     tracing::warn!("looking whether other nodes have what is in the table: {damage}");
     let own = data_dir.node().unwrap_or_default();
-    let is_led =
-        || async { lacking(own, &groups, &statuses(own, formed, peers).await).map_or(Ok(()), Err) };
+    let is_led = || async {
+        let others = statuses(own, formed, peers).await;
+        lacking(own, &groups, &others, group_name).map_or(Ok(()), Err)
+    };
     if let Err(reason) = retry_until_timeout(is_led).await {
         tracing::warn!("the table is left as it is: {reason}");
         return opened;
@@ -185,6 +187,7 @@ fn lacking(
     own: NodeId,
     groups: &BTreeSet<GroupId>,
     others: &BTreeMap<NodeId, NodeStatus>,
+    name_of: impl Fn(GroupId) -> String,
 ) -> Option<String> {
     let has_state = |view: &GroupView| {
         let mut reports = others.get(&view.leader).into_iter().flat_map(|status| &status.groups);
@@ -192,7 +195,7 @@ fn lacking(
     };
     let views = views(others).into_iter().filter(|view| view.leader != own && has_state(view));
     let led: BTreeSet<GroupId> = views.map(|view| view.group).collect();
-    let names: Vec<_> = groups.difference(&led).map(|group| group_name(*group)).collect();
+    let names: Vec<_> = groups.difference(&led).map(|group| name_of(*group)).collect();
     (!names.is_empty()).then(|| format!("no other node leads {}", names.join(", ")))
 }
 
@@ -353,7 +356,7 @@ fn missing_without(own: NodeId, status: &ClusterStatus, force: bool) -> Option<S
         return Some(format!("node {own} runs, on another copy of this directory"));
     }
     let groups = status.keyspaces.keys().copied().chain(COMMON_GROUPS).collect();
-    if let Some(reason) = lacking(own, &groups, &others) {
+    if let Some(reason) = lacking(own, &groups, &others, |group| status.group_name(group)) {
         return Some(reason);
     }
     let Some(files) = &status.files else {

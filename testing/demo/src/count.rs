@@ -41,9 +41,10 @@ pub(crate) fn add_words(counts: &mut Counts, text: &[u8]) {
     }
 }
 
-/// The most frequent words; among equals in alphabetical order.
+/// The most frequent words; among equals in alphabetical order. Numbers, which lead in source code, are left out.
 pub fn top(counts: &Counts, limit: usize) -> Vec<(String, u64)> {
     let mut all: Vec<(&Vec<u8>, u64)> = counts.iter().map(|(word, &n)| (word, n)).collect();
+    all.retain(|(word, _)| word.first().is_some_and(u8::is_ascii_alphabetic));
     all.sort_unstable_by_key(|&(word, count)| (Reverse(count), word));
     all.truncate(limit);
     all.into_iter().map(|(word, n)| (String::from_utf8_lossy(word).into_owned(), n)).collect()

@@ -185,7 +185,7 @@ fn damaged_table(cluster: &ClusterReport, node: NodeId) -> Finding {
 fn without_replica(cluster: &ClusterReport, group: GroupId) -> Finding {
     let name = cluster.group_name(group);
     let give_up = if group.is_keyspace() {
-        format!("kv keyspace delete {name} --force")
+        format!("kv keyspace remove {name} --force")
     } else {
         format!("fs groups --give-up {name}")
     };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onefold_admin::{NodeState, group_name};
+use onefold_admin::NodeState;
 use onefold_types::{GroupId, LogIndex};
 use onefold_worker::spawn;
 use parking_lot::Mutex;
@@ -52,7 +52,7 @@ impl LeaderClaims {
         sample.claimed_at = Some(now);
         let member = Arc::clone(member);
         spawn(async move {
-            let name = group_name(group);
+            let name = member.catalog.get().name_of(group);
             match order_hand_over(&member, group, leader, member.id).await {
                 Ok(()) => tracing::info!("leads {name} now, since it makes most of its writes"),
                 Err(error) => tracing::debug!("{name} stays with node {leader}: {error}"),

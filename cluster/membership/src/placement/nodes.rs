@@ -53,7 +53,7 @@ pub async fn remove(placement: &Placement, removal: NodeRemoval) -> Result<(), M
     let world = world(placement).await?;
     // What the registry refuses has the clearer reason.
     change::retire(&world.registry, id, force)?;
-    may_remove(&world, id)?;
+    may_remove(&world, &placement.member.catalog.get(), id)?;
     let rules = placement.member.zone_rules.get().rules.clone();
     let retire = |registry: &Registry| {
         if !force {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use onefold_admin::{NodeState, group_name};
+use onefold_admin::NodeState;
 use onefold_node_core::catalog::change::Change;
 use onefold_node_core::catalog::{Catalog, Refused};
 use onefold_node_core::placement::{KeyspaceStep, Place, Step, World, assignments};
@@ -49,11 +49,13 @@ pub(super) type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 pub(super) async fn take(member: &Membership, step: Step, world: &World) -> Outcome {
     match step {
         Step::Change(group, change) => {
-            tracing::info!("changing the members of {}: {}", group_name(group), describe(&change));
+            let name = member.catalog.get().name_of(group);
+            tracing::info!("changing the members of {name}: {}", describe(&change));
             order_change(member, group, change, world).await?;
         }
         Step::Transfer { group, from, to } => {
-            tracing::info!("{} shall be led by node {to}, not {from}", group_name(group));
+            let name = member.catalog.get().name_of(group);
+            tracing::info!("{name} shall be led by node {to}, not {from}");
             order_hand_over(member, group, from, to).await?;
         }
         Step::Retire(group, id) => {
@@ -100,7 +102,7 @@ pub(super) async fn advance_keyspaces(member: &Membership, steps: &[KeyspaceStep
 pub(super) async fn place(member: &Membership, places: Vec<Place>, world: &World) -> Outcome {
     for Place { group, members, reason } in &places {
         let name = match group.is_in_catalog() {
-            true => group_name(*group),
+            true => member.catalog.get().name_of(*group),
             false => "system, kv and files".to_owned(),
         };
         tracing::info!("{name} shall be on the nodes {}: {reason}", list(members));
@@ -218,7 +220,7 @@ async fn retire(
     if !is_unwanted || !hosted(member, group)?.retire(left_by).await {
         return Err(RemoteError::new(RemoteCode::Conflict, "the replica is still in use"));
     }
-    tracing::info!("has given up its replica of {}", group_name(group));
+    tracing::info!("has given up its replica of {}", catalog.name_of(group));
     Ok(())
 }
 

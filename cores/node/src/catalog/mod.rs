@@ -24,7 +24,7 @@ use alloc::string::String;
 use onefold_types::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{KeyspaceLimits, KeyspaceState};
+use crate::api::{KeyspaceLimits, KeyspaceState, group_name};
 use crate::records::{self, Records};
 
 pub use change::Refused;
@@ -114,6 +114,11 @@ impl Catalog {
     /// The keyspace that a group holds.
     pub fn of_group(&self, group: GroupId) -> Option<&KeyspaceRecord> {
         self.all.numbered(group.catalog_number()).filter(|record| record.group == group)
+    }
+
+    /// What a group is called in messages: a keyspace by its name.
+    pub fn name_of(&self, group: GroupId) -> String {
+        self.of_group(group).map_or_else(|| group_name(group), |record| record.name.clone())
     }
 
     /// The keyspaces that users see.

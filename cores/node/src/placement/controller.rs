@@ -19,7 +19,7 @@ use super::world::moved_with;
 use super::{ChosenReplicas, KeyspaceStep, Place, Planner, Step, World};
 use crate::api::{
     AbsentNode, ClusterEvent, GroupLoad, KeyspaceState, LeaderlessGroup, MisplacedLeader, NodeLoad,
-    PlacementStatus, ReplicaMove, group_name,
+    PlacementStatus, ReplicaMove,
 };
 use crate::catalog::Catalog;
 
@@ -125,9 +125,7 @@ impl Controller {
             places.iter().flat_map(|place| moved_with(place.group)).collect();
         steps.retain(|it| !matches!(it, Step::Change(group, _) | Step::Retire(group, _) if replaced.contains(group)));
 
-        let names: BTreeMap<GroupId, &String> =
-            catalog.all.values().map(|it| (it.group, &it.name)).collect();
-        let name = |group| names.get(&group).map_or_else(|| group_name(group), |it| (*it).clone());
+        let name = |group| catalog.name_of(group);
         let misplaced =
             world.groups.iter().filter_map(|view| misplacement(world, view, || name(view.group)));
         Plan {

@@ -9,12 +9,14 @@
 //! there are more than they need, or until the upgrade is finished.
 
 use alloc::collections::BTreeSet;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use onefold_raft::MembershipChange;
 use onefold_types::{GroupId, NodeId};
 
-use crate::api::{GroupMembers, NodeState, group_name};
+use crate::api::{GroupMembers, NodeState};
+use crate::catalog::Catalog;
 use crate::placement::{GroupView, World};
 use crate::registry::NodeRecord;
 use crate::words::list;
@@ -205,9 +207,8 @@ pub(super) fn is_released(world: &World, record: &NodeRecord) -> bool {
 /// Why a node is better not removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "removing node {node} would leave the group {} with {} {} as voters, and only {} of {} would \
+    "removing node {node} would leave the group {group} with {} {} as voters, and only {} of {} would \
      answer, which is no majority; start those that do not, remove a dead one first, or add a node",
-    group_name(*group),
     if rest.len() == 1 { "node" } else { "nodes" },
     list(rest),
     up.len(),
@@ -216,8 +217,8 @@ pub(super) fn is_released(world: &World, record: &NodeRecord) -> bool {
 pub struct MajorityLost {
     /// The node.
     pub node: NodeId,
-    /// The group.
-    pub group: GroupId,
+    /// The group's name.
+    pub group: String,
     /// The voters that would be left.
     pub rest: BTreeSet<NodeId>,
     /// Those of them that answer.
@@ -228,7 +229,7 @@ pub struct MajorityLost {
 ///
 /// # Errors
 /// The group that could not.
-pub fn may_remove(world: &World, node: NodeId) -> Result<(), MajorityLost> {
+pub fn may_remove(world: &World, catalog: &Catalog, node: NodeId) -> Result<(), MajorityLost> {
     let mut after = world.clone();
     if let Some(record) = after.registry.all.get_mut(&node) {
         record.state = NodeState::Removing;
@@ -241,7 +242,7 @@ pub fn may_remove(world: &World, node: NodeId) -> Result<(), MajorityLost> {
         rest.retain(|voter| !leaves(voter));
         if view.members.voters.contains(&node) && !has_majority(&after, &rest) {
             let up = rest.intersection(&after.up).copied().collect();
-            return Err(MajorityLost { node, group: view.group, rest, up });
+            return Err(MajorityLost { node, group: catalog.name_of(view.group), rest, up });
         }
     }
     Ok(())

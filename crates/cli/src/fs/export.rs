@@ -55,6 +55,15 @@ pub struct ExportArgs {
     store: StoreArgs,
 }
 
+impl ExportArgs {
+    /// What it destroys, for the question on a terminal.
+    pub fn consequence(&self) -> Option<String> {
+        let Self { source, target, .. } = self;
+        let removes = (self.delete || self.force_delete) && !self.copy.dry_run;
+        removes.then(|| format!("removes from {target} what {source} lacks; --dry-run lists that"))
+    }
+}
+
 fn folder(text: &str) -> anyhow::Result<FilePath> {
     ensure!(text.starts_with('/'), "write the bucket here first, as /BUCKET, and then s3://BUCKET");
     Ok(as_folder(&text.parse()?)?)

@@ -79,7 +79,7 @@ async fn check_destination(gateway: &Gateway, webhook: &str, bucket: &str) -> S3
     checked.map_err(|error| match error {
         DestinationError::Unknown => s3_error!(
             InvalidArgument,
-            "there is no webhook {webhook:?} for this bucket; an administrator adds one with `onefold s3 webhook add`"
+            "there is no webhook {webhook:?} for this bucket; an administrator creates one with `onefold s3 webhook create`"
         ),
         DestinationError::Unavailable(reason) => s3_error!(ServiceUnavailable, "{reason}"),
     })

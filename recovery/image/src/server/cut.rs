@@ -350,7 +350,7 @@ fn leaderless(server: &ImageServer, group: GroupId) -> RemoteError {
     };
     let nodes: Vec<_> = members.iter().map(ToString::to_string).collect();
     let (command, lost) = match group.is_keyspace() {
-        true => (format!("kv keyspace delete {name} --force"), "it"),
+        true => (format!("kv keyspace remove {name} --force"), "it"),
         false => (format!("fs groups --give-up {name}"), "its buckets"),
     };
     let reason = format!(

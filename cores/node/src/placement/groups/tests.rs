@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::api::GroupMembers;
+use crate::catalog::Catalog;
 use crate::placement::may_remove;
 use crate::placement::testing::{set, take, view, voters, world};
 
@@ -166,9 +167,9 @@ fn nothing_is_changed_while_a_change_is_under_way_or_would_cost_the_majority() {
     assert_eq!(change(&world, &world.groups[0]), remove(&[3]));
     world.up.remove(&NodeId(2));
     assert_eq!(change(&world, &world.groups[0]), None, "node 1 alone is no majority of two");
-    let lost = may_remove(&world, NodeId(3)).unwrap_err();
+    let lost = may_remove(&world, &Catalog::default(), NodeId(3)).unwrap_err();
     assert_eq!((lost.rest, lost.up), (set(&[1, 2]), set(&[1])));
-    assert_eq!(may_remove(&world, NodeId(2)), Ok(()), "it would leave node 1, which answers");
+    assert_eq!(may_remove(&world, &Catalog::default(), NodeId(2)), Ok(()), "it would leave node 1, which answers");
 }
 
 #[test]
@@ -176,9 +177,9 @@ fn a_node_may_go_when_a_learner_takes_its_seat() {
     let members = GroupMembers { learners: set(&[4]), ..voters(&[1, 2, 3]) };
     let mut world = with_groups(world(&[A, A, A, A]), vec![view(1, 1, members)]);
     world.up.remove(&NodeId(3));
-    assert_eq!(may_remove(&world, NodeId(2)), Ok(()));
+    assert_eq!(may_remove(&world, &Catalog::default(), NodeId(2)), Ok(()));
     world.up.remove(&NodeId(4));
-    assert!(may_remove(&world, NodeId(2)).is_err());
+    assert!(may_remove(&world, &Catalog::default(), NodeId(2)).is_err());
 }
 
 #[test]

@@ -40,6 +40,15 @@ pub struct SyncArgs {
     filters: Filters,
 }
 
+impl SyncArgs {
+    /// What it destroys, for the question on a terminal.
+    pub fn consequence(&self) -> Option<String> {
+        let Self { source, target, .. } = self;
+        let removes = self.delete && !self.dry_run;
+        removes.then(|| format!("removes from {target} what {source} lacks; --dry-run lists that"))
+    }
+}
+
 /// The report, in the fields that the releases print.
 #[derive(Serialize)]
 struct Totals {
