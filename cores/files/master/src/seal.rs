@@ -15,7 +15,7 @@ use onefold_files_chunkserver::{
 use onefold_files_erasure::chunk_of;
 use onefold_files_host::Host;
 use onefold_files_layout::{ChunkRecord, ChunkState, Coded, Layout};
-use onefold_files_namespace::{Command, Query, Reply};
+use onefold_files_namespace::{Command, Query, Reply, StorageCommand};
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, ChunkVersion, Distance, NodeId};
 
@@ -52,6 +52,8 @@ pub(super) struct State {
     answered: BTreeMap<ChunkId, u64>,
     /// Nodes that have a replica or fragment of an unsealed chunk because they took over the disk of one of its nodes.
     stand_ins: BTreeMap<ChunkId, NodeId>,
+    /// Chunks whose last committed bytes are on no node that is expected back.
+    pub(super) truncated: BTreeSet<ChunkId>,
 }
 
 impl State {
@@ -74,6 +76,7 @@ impl State {
         self.again -= usize::from(self.running.remove(&chunk) == Some(true));
         if is_sealed {
             self.answered.remove(&chunk);
+            self.truncated.remove(&chunk);
             self.retries.succeeded(chunk);
         } else {
             self.retries.failed(chunk, now);
@@ -165,6 +168,7 @@ impl<H: Host> Master<H> {
         let mut state = self.state(term);
         state.seals.answered.retain(|chunk, _| open.contains(chunk));
         state.seals.stand_ins.retain(|file, _| open.contains(&chunk_of(*file)));
+        state.seals.truncated.retain(|chunk| open.contains(chunk));
         state.seals.retries.retain(|chunk| open.contains(&chunk));
         let gone: Vec<_> =
             state.leases.keys().filter(|chunk| !open.contains(chunk)).copied().collect();
@@ -243,11 +247,16 @@ impl<H: Host> Master<H> {
         if self.holds_deletions(term) || fenced.iter().any(|(_, report)| report.sealed) {
             plan::keep_longest(&mut fenced, layout.files_needed());
         }
+        let is_truncated = self.note_truncation(term, &layout, &fenced, &silent);
         let finish = match layout.coded() {
-            Some(coded) => {
-                self.coded_seal_with_stand_ins(term, coded, fenced, silent.len()).await?
-            }
-            None => self.replicated_seal(term, &layout, &fenced, &silent).await?,
+            Some(coded) => self.coded_seal_with_stand_ins(term, coded, fenced, silent.len()).await,
+            None => self.replicated_seal(term, &layout, &fenced, &silent).await,
+        };
+        let is_unused = layout.record.references == 0 && !self.holds_deletions(term);
+        let finish = match finish {
+            // While files refer to it, a disk that is found again can still complete it.
+            Err(_) if is_truncated && is_unused => seal_as_garbage(&layout),
+            finish => finish?,
         };
         let finished = self.host.run(&finish).await?;
         {
@@ -260,6 +269,27 @@ impl<H: Host> Master<H> {
             self.notify_sealed(term, &Layout { record, ..layout }).await;
         }
         Ok(())
+    }
+
+    /// Whether too few of a chunk's files have all committed bytes, and no `silent` node is expected back. It then
+    /// counts as unavailable, so that its intact files are moved out.
+    fn note_truncation(
+        &self,
+        term: u64,
+        layout: &Layout,
+        fenced: &[(NodeId, ReplicaReport)],
+        silent: &[NodeId],
+    ) -> bool {
+        let nodes = self.nodes(term);
+        let is_given_up = silent.iter().all(|node| nodes.leaving.contains(node));
+        let is_truncated = is_given_up && !has_committed_bytes(layout, fenced);
+        let truncated = &mut self.state(term).seals.truncated;
+        if is_truncated {
+            truncated.insert(layout.chunk);
+        } else {
+            truncated.remove(&layout.chunk);
+        }
+        is_truncated
     }
 
     /// Whether the `fenced` are in one zone, and a `silent` node in [another](super::second_zone) may answer soon.
@@ -291,14 +321,10 @@ impl<H: Host> Master<H> {
         layout: &Layout,
         fenced: &mut [(NodeId, ReplicaReport)],
     ) {
-        let mut length = layout.record.committed_end;
-        if let Some(geometry) = layout.coded().map(Coded::geometry) {
-            length = length.div_ceil(geometry.stripe_bytes()) * u64::from(geometry.cell_bytes);
-        }
-        let complete = fenced.iter().filter(|(_, report)| report.length >= length);
-        if complete.count() >= layout.files_needed() {
+        if has_committed_bytes(layout, fenced) {
             return;
         }
+        let length = committed_file_bytes(layout);
         for (node, report) in fenced {
             let at = At { chunk: report.chunk, version: layout.record.version };
             if report.length < length && self.seal_replica(term, *node, at, length).await.is_ok() {
@@ -463,6 +489,31 @@ impl<H: Host> Master<H> {
         let request = SealRequest { order: self.order(term), at, length };
         self.host.ask(node, Request::Seal(request)).await.map(drop)
     }
+}
+
+/// The length of a replica or fragment that has all committed bytes of its chunk.
+fn committed_file_bytes(layout: &Layout) -> u64 {
+    let end = layout.record.committed_end;
+    let Some(geometry) = layout.coded().map(Coded::geometry) else { return end };
+    end.div_ceil(geometry.stripe_bytes()) * u64::from(geometry.cell_bytes)
+}
+
+/// Whether enough of the `fenced` files are long enough to give all committed bytes.
+fn has_committed_bytes(layout: &Layout, fenced: &[(NodeId, ReplicaReport)]) -> bool {
+    let length = committed_file_bytes(layout);
+    let complete = fenced.iter().filter(|(_, report)| report.length >= length);
+    complete.count() >= layout.files_needed()
+}
+
+/// The command that ends a truncated chunk to which no file refers, so that it is collected.
+fn seal_as_garbage(layout: &Layout) -> Command {
+    let (chunk, version) = (layout.chunk, layout.record.version);
+    let length = committed_file_bytes(layout) * layout.files_needed() as u64;
+    if layout.coding.is_some() {
+        let checksums = vec![None; layout.files().len()];
+        return StorageCommand::FinishSeal { chunk, version, length, checksums }.into();
+    }
+    Command::FinishSeal { chunk, version, length, survivors: layout.record.replicas.clone() }
 }
 
 /// Whether an open chunk that should have another code is sealed for that now.

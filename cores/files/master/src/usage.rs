@@ -127,6 +127,8 @@ impl<H: Host> Master<H> {
         for replicas in 1..wanted {
             weak.extend(query.under_replicated_chunks(replicas, None, COUNTED_MAX)?);
         }
+        let truncated = self.state(term).seals.truncated.clone();
+        weak.extend(&truncated);
         // `nodes` may be a moment older, and would count the replicas of a node that is shown as dead.
         let dead: BTreeSet<_> = servers.iter().filter(|it| !it.alive).map(|it| it.node).collect();
         let mut leaving = BTreeMap::new();
@@ -158,8 +160,8 @@ impl<H: Host> Master<H> {
         for chunk in BTreeSet::from_iter(weak.into_iter().map(chunk_of)) {
             let layout = query.layout(chunk)?.filter(|it| !it.record.is_gone(time));
             let Some(layout) = layout else { continue };
-            let (good, width) =
-                (readable(&layout, &nodes).len(), layout.coding.as_ref().map(|it| it.code.width()));
+            let good = if truncated.contains(&chunk) { 0 } else { readable(&layout, &nodes).len() };
+            let width = layout.coding.as_ref().map(|it| it.code.width());
             let is_under_replicated = good < width.unwrap_or(wanted);
             under += u64::from(is_under_replicated);
             let is_empty = layout.record.state == ChunkState::Sealed && layout.record.length == 0;

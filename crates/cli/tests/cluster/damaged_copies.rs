@@ -87,6 +87,31 @@ fn a_backup_and_a_restore_name_what_is_damaged_and_bring_the_rest() {
 
 #[simulated]
 #[test]
+fn intact_files_leave_an_open_chunk_whose_end_is_lost_and_the_chunk_goes() {
+    let mut site = Site::new();
+    start(&mut site, 1);
+    site.until(&at(1, "onefold upgrade status | grep -E 'uses level ([5-9]|[0-9]{2})'"));
+    site.must(&at(
+        1,
+        "for name in a b; do head -c 100000 /dev/urandom >$name; done
+         onefold fs mkdir /docs; onefold fs put a /docs/a
+         chunk=$(find n1/chunks -name '*.chunk'); echo $chunk >name; cp $chunk older
+         onefold fs put b /docs/b",
+    ));
+    site.kill(1);
+    site.must("cp older $(<name)");
+    start(&mut site, 1);
+    site.until(&at(1, "(onefold fs check || :) | grep /docs/b"));
+    site.until(&at(1, "onefold fs df --output json | grep '\"chunks_unavailable\": *1'"));
+
+    site.must(&at(1, "onefold fs rm --for-good /docs/b"));
+    site.until(&at(1, "onefold doctor >/dev/null || :; grep 'moved intact files' n1.log"));
+    site.until(&at(1, "onefold fs df --output json | grep '\"garbage_bytes\": *200000'"));
+    site.must(&at(1, "onefold fs cat /docs/a | cmp - a"));
+}
+
+#[simulated]
+#[test]
 fn sync_replaces_an_unreadable_file_and_doctor_finds_a_backup_without_its_packs() {
     let mut site = Site::new();
     start(&mut site, 1);
