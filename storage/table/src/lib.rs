@@ -4,8 +4,10 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod buffer;
 pub mod conformance;
 mod fjall_table;
+mod memory;
 mod sealed;
 
 pub use fjall_table::{FjallTable, TableOptions};

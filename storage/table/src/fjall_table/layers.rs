@@ -1,18 +1,14 @@
 //! What a table consists of at one moment: buffers over files.
 
-use std::cmp::Ordering;
-use std::iter::{self, Peekable};
+use std::iter;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::buffer::{Buffer, Change, Changes};
 use super::tree::Files;
 use super::values::Values;
+use crate::buffer::{ALL, Buffer, Change, changes_over, pairs_over};
 use crate::{KEY_BYTES_MAX, KeyRange, Order, Scan, TableError, View};
-
-/// Stands for all writes of a buffer, however many there will be.
-const ALL: usize = usize::MAX;
 
 /// Of each key, the uppermost layer that knows it tells the value.
 #[derive(Clone)]
@@ -63,7 +59,7 @@ impl Layers {
     pub(super) fn frozen_changes(&self) -> impl Iterator<Item = Result<Change, TableError>> {
         self.frozen.iter().for_each(|buffer| buffer.sort_all());
         let frozen = self.frozen.iter().map(|buffer| (buffer, ALL));
-        layered(Box::new(iter::empty()), frozen, &KeyRange::all(), Order::Ascending)
+        changes_over(iter::empty(), frozen, &KeyRange::all(), Order::Ascending)
     }
 }
 
@@ -87,12 +83,7 @@ impl Snapshot {
         }
         let Layers { active, frozen, files, .. } = &*self.layers;
         let buffers = frozen.iter().map(|buffer| (buffer, ALL)).chain([(active, self.end)]);
-        let stored = files.scan(range.clone(), order);
-        let stored = stored.map(|pair| pair.map(|(key, value)| (key, Some(value))));
-        let changes = layered(Box::new(stored), buffers, &range, order);
-        let mut pairs = changes.filter_map(|change| {
-            change.map(|(key, value)| value.map(|value| (key, value))).transpose()
-        });
+        let mut pairs = pairs_over(files.scan(range.clone(), order), buffers, &range, order);
         let mut unstarted = Some(files.clone());
         Box::new(iter::from_fn(move || match unstarted.take() {
             Some(files) => files.slow_seeks().time(|| pairs.next()),
@@ -108,59 +99,5 @@ impl View for Snapshot {
 
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {
         self.pairs(range, order)
-    }
-}
-
-type Layer = Box<dyn Iterator<Item = Result<Change, TableError>> + Send>;
-
-/// Lays the writes of each buffer, up to a position, over what is below it.
-fn layered<'a>(
-    bottom: Layer,
-    buffers: impl Iterator<Item = (&'a Arc<Buffer>, usize)>,
-    range: &KeyRange,
-    order: Order,
-) -> Layer {
-    let scans = buffers.filter_map(|(buffer, end)| buffer.scan(range, order, end));
-    scans.fold(bottom, |below, above| {
-        Box::new(Over {
-            above: above.peekable(),
-            below: below.peekable(),
-            order,
-            has_failed: false,
-        })
-    })
-}
-
-struct Over {
-    above: Peekable<Changes>,
-    below: Peekable<Layer>,
-    order: Order,
-    has_failed: bool,
-}
-
-impl Iterator for Over {
-    type Item = Result<Change, TableError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let (above, below) = match (self.above.peek(), self.below.peek()) {
-            _ if self.has_failed => return None,
-            (Some((above, _)), Some(Ok((below, _)))) => (above, below),
-            (Some(_), None) => return self.above.next().map(Ok),
-            (_, below) => {
-                self.has_failed = matches!(below, Some(Err(_)));
-                return self.below.next();
-            }
-        };
-        let first = match self.order {
-            Order::Ascending => above.cmp(below),
-            Order::Descending => below.cmp(above),
-        };
-        if first == Ordering::Greater {
-            return self.below.next();
-        }
-        if first == Ordering::Equal {
-            self.below.next();
-        }
-        self.above.next().map(Ok)
     }
 }

@@ -10,13 +10,11 @@
 //! that a tree which has lost one is noticed. Damage that fjall meets may panic: a panic becomes an error
 //! that stops the table.
 
-mod buffer;
 mod flips;
 mod folder;
 mod guard;
 mod journal;
 mod layers;
-mod memory;
 mod pieces;
 #[cfg(test)]
 mod power_loss;

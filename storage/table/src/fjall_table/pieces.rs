@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
-use super::buffer::Change;
 use super::tree::Tree;
+use crate::buffer::Change;
 use crate::{KeyRange, Order, TableError, joined};
 
 /// What stands in front of the keys of pieces. The number of the batch follows, and that of the piece.

@@ -8,12 +8,12 @@ use std::time::Duration;
 use lsm_tree::AbstractTree;
 use parking_lot::{Condvar, Mutex, RwLock};
 
-use super::buffer::Buffer;
 use super::guard::is_disk_full;
 use super::layers::Layers;
 use super::tree::{FLUSHES_MERGED, Tree};
 use super::values::Values;
 use super::{TableOptions, pressure};
+use crate::buffer::Buffer;
 use crate::{Batch, TableError};
 
 /// Operations from which on a batch gets a buffer of its own, which is filled while others write and read.

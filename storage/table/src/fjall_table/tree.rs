@@ -15,7 +15,6 @@ use lsm_tree::{
 };
 use parking_lot::Mutex;
 
-use super::buffer::Change;
 use super::folder::{Folder, io_error};
 use super::guard::{Guard, is_disk_full};
 use super::seeks::SlowSeeks;
@@ -23,6 +22,7 @@ use super::synced::SyncedFile;
 use super::syncs::{FailedSync, Syncs};
 use super::writeback::Writeback;
 use super::{TableOptions, journal, pieces, verify};
+use crate::buffer::Change;
 use crate::{KeyRange, Order, Scan, TableError, joined, with_joined};
 
 /// fjall's keyspace that holds everything.

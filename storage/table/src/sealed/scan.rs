@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::Records;
 use super::page::{Entry, ROOT};
-use crate::{KeyRange, Order, TableError, View};
+use crate::{KeyRange, Order, TableError};
 
 pub(super) struct Cursor {
     /// Of a snapshot.

@@ -10,7 +10,7 @@
 
 use std::hint::black_box;
 
-use crate::fjall_table::memory::{Piece, prefetch};
+use crate::memory::{Piece, prefetch};
 
 const HEAD_BYTES: usize = 12;
 

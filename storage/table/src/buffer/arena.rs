@@ -11,7 +11,7 @@ use std::hint::black_box;
 use bytes::Bytes;
 
 use crate::ValueRef;
-use crate::fjall_table::memory::{Piece, prefetch};
+use crate::memory::{Piece, prefetch};
 
 const HEAD_BYTES: usize = 8;
 

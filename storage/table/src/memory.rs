@@ -15,24 +15,24 @@ const CACHE_LINE_BYTES: usize = 64;
 const PREFETCHED_BYTES_MAX: usize = 1 << 10;
 
 /// Room for [`Piece::BYTES`].
-pub(super) enum Piece {
+pub(crate) enum Piece {
     /// Grows as it is filled.
     Heap(Vec<u8>),
     Pooled(DirectBuffer),
 }
 
 impl Piece {
-    pub(super) const BYTES: usize = HUGE_PAGE_BYTES;
+    pub(crate) const BYTES: usize = HUGE_PAGE_BYTES;
 
     /// The next piece. The first is on the heap, so that a table with few records takes little memory.
-    pub(super) fn after(earlier: &[Self]) -> Self {
+    pub(crate) fn after(earlier: &[Self]) -> Self {
         let page = if earlier.is_empty() { None } else { PAGES.take() };
         page.map_or(Self::Heap(Vec::new()), Self::Pooled)
     }
 
     /// At least all that was written.
     #[inline]
-    pub(super) fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         match self {
             Self::Heap(bytes) => bytes,
             Self::Pooled(bytes) => bytes,
@@ -40,7 +40,7 @@ impl Piece {
     }
 
     #[inline(always)]
-    pub(super) fn room(&mut self, range: Range<usize>) -> &mut [u8] {
+    pub(crate) fn room(&mut self, range: Range<usize>) -> &mut [u8] {
         match self {
             Self::Heap(bytes) => {
                 bytes.resize(range.end.max(bytes.len()), 0);
@@ -53,7 +53,7 @@ impl Piece {
 
 /// Brings bytes into the processor's caches. Reads that follow each other closely wait for the memory together.
 #[inline]
-pub(super) fn prefetch(bytes: &[u8]) {
+pub(crate) fn prefetch(bytes: &[u8]) {
     let bytes = &bytes[..bytes.len().min(PREFETCHED_BYTES_MAX)];
     for byte in bytes.iter().step_by(CACHE_LINE_BYTES) {
         black_box(*byte);

@@ -5,6 +5,7 @@
 
 mod arena;
 mod index;
+mod merge;
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -18,7 +19,11 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use self::arena::{Arena, Position, Record, narrow};
 use self::index::Index;
+pub(crate) use self::merge::{changes_over, pairs_over};
 use crate::{Batch, KeyRange, Order, Part, ValueRef};
+
+/// The position behind all writes of a buffer, however many there will be.
+pub(crate) const ALL: usize = usize::MAX;
 
 /// What a write costs beside its key and value.
 const WRITE_BYTES: usize = 64;
@@ -33,11 +38,11 @@ const STEP_KEYS: usize = 1024;
 const FETCHED_KEYS: usize = 32;
 
 /// A key and its new value, or that it is deleted.
-pub(super) type Change = (Bytes, Option<Bytes>);
+pub(crate) type Change = (Bytes, Option<Bytes>);
 
 /// Writes in their order. Nothing is ever taken out, so the position behind a write names a state.
 #[derive(Default)]
-pub(super) struct Buffer {
+pub(crate) struct Buffer {
     writes: RwLock<Writes>,
 }
 
@@ -208,7 +213,7 @@ impl Writes {
 
 impl Buffer {
     /// An empty buffer with room for as many keys as this one has, so that it need not grow.
-    pub(super) fn successor(&self) -> Self {
+    pub(crate) fn successor(&self) -> Self {
         let keys = self.writes.read().newest.len();
         let newest = Vec::with_capacity(keys);
         let index = Index::with_capacity(keys);
@@ -216,7 +221,7 @@ impl Buffer {
     }
 
     /// Takes a batch, which readers see whole or not at all.
-    pub(super) fn write(&self, batch: Batch) {
+    pub(crate) fn write(&self, batch: Batch) {
         let mut writes = self.writes.write();
         writes.bytes += batch.bytes() + batch.len() * WRITE_BYTES;
         for part in batch.into_parts() {
@@ -225,23 +230,23 @@ impl Buffer {
     }
 
     /// The position behind all writes so far; 0 if there are none.
-    pub(super) fn end(&self) -> usize {
+    pub(crate) fn end(&self) -> usize {
         self.writes.read().arena.end()
     }
 
     /// About how much memory they take.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.writes.read().bytes
     }
 
     /// What the writes before `end` did to a key, if anything.
-    pub(super) fn get(&self, key: &[u8], end: usize) -> Option<Option<Bytes>> {
+    pub(crate) fn get(&self, key: &[u8], end: usize) -> Option<Option<Bytes>> {
         let writes = self.writes.read();
         writes.value(writes.find(writes.hash(key), key)?, end)
     }
 
     /// Brings what it has of some keys under a prefix into the processor's caches, and leaves the other keys.
-    pub(super) fn prefetch(&self, prefix: &[u8], keys: &mut Vec<&[u8]>) {
+    pub(crate) fn prefetch(&self, prefix: &[u8], keys: &mut Vec<&[u8]>) {
         let writes = self.writes.read();
         let hashes = writes.hashes(&mut Prefixed::new(prefix), keys.iter().copied());
         writes.index.prefetch(&hashes);
@@ -258,7 +263,7 @@ impl Buffer {
 
     /// Puts all keys in order at once, which is cheaper than the steps of a scan. For a buffer that nobody
     /// writes to any more.
-    pub(super) fn sort_all(&self) {
+    pub(crate) fn sort_all(&self) {
         let writes = self.writes.read();
         for (prefix, Section { places, runs }) in &writes.sections {
             let mut runs = runs.lock();
@@ -269,7 +274,7 @@ impl Buffer {
     }
 
     /// What the writes before `end` did within a range; nothing if the range has none of the keys.
-    pub(super) fn scan(
+    pub(crate) fn scan(
         self: &Arc<Self>,
         range: &KeyRange,
         order: Order,
@@ -332,7 +337,7 @@ fn merge<'a>(
 }
 
 /// The changes of a buffer within a range, in order.
-pub(super) struct Changes {
+pub(crate) struct Changes {
     buffer: Arc<Buffer>,
     /// The next place of each run, and what is left behind it. The one that comes first stands last.
     left: Vec<(u32, Run, Range<usize>)>,
