@@ -43,6 +43,9 @@ pub struct Config {
     /// of its callers the driver asks for with it: if it asks once for all that came in a round,
     /// rounds are counted.
     pub reads_pending_max: usize,
+    /// Whether reads are confirmed by just a majority. That takes half the messages, and up to two
+    /// ticks longer when one of those followers stalls.
+    pub has_thrifty_reads: bool,
     /// A leader of more than one voter whose oldest unfinished write is older than this steps down.
     pub disk_stall_ticks: u32,
     /// The place of this node in the order of those that should lead; 0 is preferred. Each rank
@@ -98,6 +101,7 @@ impl Config {
             uncommitted_bytes_max: 64 << 20,
             unapplied_bytes_max: 32 << 20,
             reads_pending_max: 65_536,
+            has_thrifty_reads: false,
             disk_stall_ticks: 150,
             election_rank: 0,
             promotion_lag_max: 1024,

@@ -323,6 +323,7 @@ impl Raft {
                 self.heartbeat_due();
             }
         }
+        self.tick_reads();
     }
 
     /// Whether a majority was heard of since the last check.

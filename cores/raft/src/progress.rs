@@ -57,6 +57,8 @@ pub(crate) struct Progress {
     pub(crate) read_round: u64,
     /// The last of them with whose answer it promised as much as a lease of this leader needs.
     pub(crate) lease_round: u64,
+    /// It was in the majority that confirmed the last reads.
+    pub(crate) has_confirmed_reads: bool,
     /// It said that its state machine is lost, and did not say since that it has one again.
     pub(crate) lacks_state: bool,
     /// Heard of since the last check for a quorum.
@@ -75,6 +77,7 @@ impl Progress {
             commit_sent: LogIndex::ZERO,
             read_round: 0,
             lease_round: 0,
+            has_confirmed_reads: false,
             lacks_state: false,
             recent_active: false,
         }
@@ -250,11 +253,12 @@ impl Progress {
             commit_sent,
             read_round,
             lease_round,
+            has_confirmed_reads,
             lacks_state,
             recent_active,
         } = self;
         to.add((matched, next, state, commit_sent, read_round, lease_round));
-        to.add((lacks_state, recent_active));
+        to.add((has_confirmed_reads, lacks_state, recent_active));
         to.add(transfer.is_some());
         to.mark_if_any(match transfer {
             Some(Transfer::Delivered(mark)) => Some(mark),

@@ -3,6 +3,10 @@
 //! A read may use the leader's commit index once the leader knows that it still was leader after
 //! the read arrived: a majority answers a heartbeat that was sent since. All reads that arrive
 //! while one such round is under way share the next one.
+//!
+//! A *thrifty* round asks only as many followers as a majority needs. The others get it with the next
+//! regular heartbeat, or when it has been under way for a whole tick. To the argument above that is a
+//! delay of the network.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -34,6 +38,8 @@ pub(crate) struct Reads {
     /// The last round that was started. Numbers grow for as long as the process runs, and answers
     /// of an earlier process are of an earlier term.
     number: u64,
+    /// Ticks since a round began that is under way, and has not gone to all followers.
+    thrifty_ticks: Option<u32>,
 }
 
 impl Reads {
@@ -72,8 +78,39 @@ impl Raft {
 
     /// Starts a round if reads wait and none is under way.
     pub(crate) fn confirm_reads(&mut self) {
-        if self.reads.rounds.is_empty() && self.start_round() {
-            self.broadcast_heartbeat();
+        if !self.reads.rounds.is_empty() || !self.start_round() {
+            return;
+        }
+        let Some(followers) = self.thrifty_followers() else { return self.broadcast_heartbeat() };
+        self.reads.thrifty_ticks = Some(0);
+        self.send_heartbeats(followers);
+    }
+
+    /// The followers that likely answer first, and make a majority with the leader. Nothing if all are
+    /// to be asked.
+    fn thrifty_followers(&self) -> Option<Vec<NodeId>> {
+        let membership = self.log.membership();
+        let is_usual = !membership.is_joint() && membership.is_voter(self.config.id);
+        if !self.config.has_thrifty_reads || !is_usual {
+            return None;
+        }
+        let needed = membership.voters.len() / 2;
+        let voters = self.progress.iter().filter(|(id, _)| membership.is_voter(**id));
+        let mut voters: Vec<_> = voters.collect();
+        if voters.iter().filter(|(_, progress)| progress.has_confirmed_reads).count() < needed {
+            return None;
+        }
+        // A heartbeat to a follower that is behind would make the driver send the appends that it holds back.
+        voters.sort_by_key(|(_, it)| (it.matched() < self.commit, !it.has_confirmed_reads));
+        Some(voters.into_iter().take(needed).map(|(id, _)| *id).collect())
+    }
+
+    /// Asks all followers once a thrifty round has been under way for a whole tick.
+    pub(crate) fn tick_reads(&mut self) {
+        match self.reads.thrifty_ticks {
+            Some(0) => self.reads.thrifty_ticks = Some(1),
+            Some(_) => self.broadcast_heartbeat(),
+            None => {}
         }
     }
 
@@ -106,12 +143,15 @@ impl Raft {
     }
 
     fn broadcast_heartbeat(&mut self) {
+        self.reads.thrifty_ticks = None;
+        self.send_heartbeats(self.progress.keys().copied().collect());
+    }
+
+    fn send_heartbeats(&mut self, followers: Vec<NodeId>) {
         let read_round = self.reads.number;
         self.leadership_lease.round_sent(read_round);
-        let commit = self.commit;
-        let heartbeats: Vec<_> =
-            self.progress.iter().map(|(&id, p)| (id, p.matched().min(commit))).collect();
-        for (to, commit) in heartbeats {
+        for to in followers {
+            let commit = self.progress[&to].matched().min(self.commit);
             self.send(to, Body::Heartbeat { commit, read_round });
         }
     }
@@ -136,6 +176,12 @@ impl Raft {
         let now = self.ticks;
         self.adapt_timeout(|adaptive_timeout| adaptive_timeout.answered(confirmed, now));
         while let Some(round) = self.reads.rounds.pop_front_if(|round| round.number <= confirmed) {
+            self.reads.thrifty_ticks = None;
+            if self.config.has_thrifty_reads {
+                for progress in self.progress.values_mut() {
+                    progress.has_confirmed_reads = progress.read_round >= round.number;
+                }
+            }
             let index = round.index;
             let ready = round.reads.into_iter().map(|id| ReadState::Ready { id, index });
             self.output.read_states.extend(ready);
@@ -154,6 +200,7 @@ impl Raft {
 
     /// This server no longer leads: nothing that waits can be confirmed.
     pub(crate) fn fail_reads(&mut self) {
+        self.reads.thrifty_ticks = None;
         let rounds = core::mem::take(&mut self.reads.rounds);
         let waiting = core::mem::take(&mut self.reads.waiting);
         let reads = rounds.into_iter().flat_map(|round| round.reads).chain(waiting);

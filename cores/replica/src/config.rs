@@ -126,6 +126,8 @@ impl HostConfig {
             election_rank,
             quiesce_after_ticks: self.quiesce.then_some(Self::QUIESCE_AFTER_TICKS),
             lease: self.lease_reads.then(|| self.lease()),
+            // The clients of keyspaces mind the slowest read more than its cost.
+            has_thrifty_reads: group.is_namespace(),
             inflight_bytes_max: self.limits.inflight_bytes_max,
             uncommitted_bytes_max: self.limits.uncommitted_bytes_max,
             unapplied_bytes_max: self.limits.applying_bytes_max,

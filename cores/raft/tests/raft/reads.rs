@@ -85,3 +85,39 @@ fn waiting_reads_are_bounded() {
     let refused = cluster.read(node(2), 4);
     assert_eq!(refused, Err(StepError::NotLeader { leader: Some(node(1)) }));
 }
+
+/// Seven voters, whose leader has seen which followers confirm a read first.
+fn thrifty_cluster() -> Cluster {
+    let mut cluster = Cluster::configured(7, |config| {
+        config.has_thrifty_reads = true;
+        config.heartbeat_ticks = 5;
+    });
+    cluster.elect(node(1));
+    assert_eq!(followers_asked(&mut cluster, 1), [2, 3, 4, 5, 6, 7]);
+    cluster
+}
+
+fn followers_asked(cluster: &mut Cluster, read: u64) -> Vec<u64> {
+    cluster.read(node(1), read).expect("a read");
+    let asked = cluster.network.iter().map(|(_, to, _)| to.get()).collect();
+    cluster.settle();
+    asked
+}
+
+#[test]
+fn a_thrifty_read_costs_a_message_for_each_follower_of_a_majority() {
+    let mut cluster = thrifty_cluster();
+    assert_eq!(followers_asked(&mut cluster, 2), [2, 3, 4]);
+    assert_eq!(cluster.stored[&node(1)].reads, [ready(1, 1), ready(2, 1)]);
+}
+
+#[test]
+fn a_thrifty_read_outlasts_a_silent_follower_which_is_then_replaced() {
+    let mut cluster = thrifty_cluster();
+    cluster.isolate(node(3));
+    assert_eq!(followers_asked(&mut cluster, 2), [2, 3, 4]);
+    assert_eq!(cluster.stored[&node(1)].reads, [ready(1, 1)]);
+    cluster.ticks(2);
+    assert_eq!(cluster.stored[&node(1)].reads, [ready(1, 1), ready(2, 1)]);
+    assert_eq!(followers_asked(&mut cluster, 3), [2, 4, 5]);
+}

@@ -81,7 +81,7 @@ impl<O: Outputs> Consensus<O> {
             }
             let frame = self.frames.entry(*to).or_default();
             let is_spare = is_thrifty && driven.thrift.can_spare(*to, &message.body);
-            let full = if is_spare && out.may_defer(&driven.handle, &message.body) {
+            let full = if is_spare && out.may_defer(&driven.handle) {
                 frame.defer(group, message)
             } else {
                 frame.push(group, message)

@@ -5,8 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_raft::{
-    Body, Entry, Input, Membership, Output, Persist, Raft, RoleChange, SnapshotMark, StepError,
-    Stepped,
+    Entry, Input, Membership, Output, Persist, Raft, RoleChange, SnapshotMark, StepError, Stepped,
 };
 use onefold_types::{GroupId, LogIndex, NodeId};
 
@@ -71,9 +70,9 @@ pub trait Outputs {
     /// Whether a proposer waits no longer.
     fn has_given_up(proposer: &Self::Proposer) -> bool;
 
-    /// Whether a group's message to a follower that its majority does not need may wait for
+    /// Whether a group's append to a follower that its majority does not need may wait for
     /// [`send_deferred`](super::Consensus::send_deferred).
-    fn may_defer(&self, _group: &Self::Handle, _body: &Body) -> bool {
+    fn may_defer(&self, _group: &Self::Handle) -> bool {
         false
     }
 

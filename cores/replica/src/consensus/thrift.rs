@@ -1,82 +1,50 @@
 //! Thrifty replication: which followers a leader needs for its majority (`docs/decisions/0094-thrifty-replication.md`).
 //!
-//! Messages to the others may wait, and then share one frame and one sync. To Raft that is a delay of the network.
+//! Appends to the others may wait, and then share one frame and one sync. To Raft that is a delay of the network.
 
 use alloc::vec::Vec;
 
 use onefold_raft::{Body, Membership};
-use onefold_types::NodeId;
+use onefold_types::{LogIndex, NodeId};
 
-/// The voters that have answered first, for entries or for rounds of reads.
-#[derive(Default)]
-struct Fastest {
-    /// The highest index or round that anybody has answered, and who has.
-    newest: u64,
-    answered: Vec<NodeId>,
-    /// Those that last made a majority with the leader. Empty before there was one.
-    quorum: Vec<NodeId>,
-}
-
-impl Fastest {
-    /// True if this answer completes a majority, for which so many followers are `needed`.
-    fn note(&mut self, from: NodeId, number: u64, needed: usize) -> bool {
-        if number > self.newest {
-            self.newest = number;
-            self.answered.clear();
-        }
-        if number < self.newest || self.answered.contains(&from) {
-            return false;
-        }
-        self.answered.push(from);
-        let is_complete = self.answered.len() == needed;
-        if is_complete {
-            self.quorum.clone_from(&self.answered);
-        }
-        is_complete
-    }
-
-    fn excludes(&self, follower: NodeId) -> bool {
-        !self.quorum.is_empty() && !self.quorum.contains(&follower)
-    }
-}
-
-/// What a leader has seen in one term and with one membership.
+/// The voters that have accepted entries first, in one term and with one membership.
 #[derive(Default)]
 pub(super) struct Thrift {
-    appends: Fastest,
-    /// Apart, since a follower with a slow disk answers heartbeats at once.
-    heartbeats: Fastest,
+    /// The highest index that anybody has accepted, and who has.
+    newest: LogIndex,
+    accepted: Vec<NodeId>,
+    /// The followers that last made a majority with the leader. Empty before there was one.
+    quorum: Vec<NodeId>,
 }
 
 impl Thrift {
     pub(super) fn note_answer(&mut self, membership: &Membership, from: NodeId, body: &Body) {
+        let &Body::AppendAccepted { matched } = body else { return };
         if membership.is_joint() || !membership.is_voter(from) {
             return;
         }
-        let needed = membership.voters.len() / 2;
-        if let Body::HeartbeatResponse { read_round, .. } = body {
-            self.heartbeats.note(from, *read_round, needed);
-        } else if let Body::AppendAccepted { matched } = body
-            && self.appends.note(from, matched.get(), needed)
-        {
-            // A heartbeat to another follower would take the appends along that wait for it.
-            self.heartbeats.quorum.clone_from(&self.appends.quorum);
+        if matched > self.newest {
+            self.newest = matched;
+            self.accepted.clear();
+        }
+        if matched < self.newest || self.accepted.contains(&from) {
+            return;
+        }
+        self.accepted.push(from);
+        if self.accepted.len() == membership.voters.len() / 2 {
+            self.quorum.clone_from(&self.accepted);
         }
     }
 
     /// Whether a majority is likely to answer without this message.
     pub(super) fn can_spare(&self, to: NodeId, body: &Body) -> bool {
-        match body {
-            Body::Append { .. } => self.appends.excludes(to),
-            Body::Heartbeat { .. } => self.heartbeats.excludes(to),
-            _ => false,
-        }
+        matches!(body, Body::Append { .. }) && !self.quorum.is_empty() && !self.quorum.contains(&to)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use onefold_types::{LogIndex, Term};
+    use onefold_types::Term;
 
     use super::*;
 
@@ -111,8 +79,7 @@ mod tests {
         assert_eq!(needed(&thrift, &APPEND), [2, 3, 4, 5]);
         answer(&mut thrift, &[2, 3, 5], &accepted(1));
         assert_eq!(needed(&thrift, &APPEND), [2, 4]);
-        assert_eq!(needed(&thrift, &HEARTBEAT), [2, 4]);
-        assert_eq!(needed(&thrift, &Body::TimeoutNow), [2, 3, 4, 5]);
+        assert_eq!(needed(&thrift, &HEARTBEAT), [2, 3, 4, 5]);
     }
 
     #[test]
@@ -123,18 +90,5 @@ mod tests {
         answer(&mut thrift, &[4], &accepted(1));
         answer(&mut thrift, &[5, 3], &accepted(2));
         assert_eq!(needed(&thrift, &APPEND), [2, 5]);
-    }
-
-    #[test]
-    fn quick_heartbeats_say_nothing_of_a_disk() {
-        let mut thrift = Thrift::default();
-        answer(&mut thrift, &[2, 3], &accepted(1));
-        answer(
-            &mut thrift,
-            &[4, 5],
-            &Body::HeartbeatResponse { read_round: 1, promised_micros: 0 },
-        );
-        assert_eq!(needed(&thrift, &HEARTBEAT), [4, 5]);
-        assert_eq!(needed(&thrift, &APPEND), [2, 3]);
     }
 }

@@ -40,6 +40,9 @@ const PROPOSAL_CALLS_MAX: usize = 2;
 /// So few lookups go to the leader. A follower would call it too, for the read index, and that costs more than they do.
 const LEADER_LOOKUPS_MAX: usize = 8;
 
+/// After so many calls without a pause the group is busy, and its leader has enough to do with confirming reads.
+const LEADER_CALLS_MAX: usize = 2;
+
 type Outcome<T> = Result<T, FilesError>;
 
 /// What a lookup found, and how far the replica then was.
@@ -167,8 +170,8 @@ impl Holders {
     async fn send_lookups(self: Arc<Self>) {
         // Whatever else is ready to run may have requests for the same call.
         yield_now().await;
-        while let Some(batch) = self.lookups.take() {
-            let first = self.first_for_lookups(batch.requests.len());
+        for (earlier_calls, batch) in std::iter::from_fn(|| self.lookups.take()).enumerate() {
+            let first = self.first_for_lookups(batch.requests.len(), earlier_calls);
             let (request, wait, until) = ((self.id, batch.requests), Duration::ZERO, batch.until);
             let call = Call { request: &request, class: Class::Call, first, wait, until };
             match self.ask::<LookUpMany>(call, &mut None).await {
@@ -181,9 +184,10 @@ impl Holders {
         }
     }
 
-    fn first_for_lookups(&self, count: usize) -> &AtomicU64 {
+    fn first_for_lookups(&self, count: usize, earlier_calls: usize) -> &AtomicU64 {
         let knows_leader = self.leader.load(Ordering::Relaxed) != 0;
-        if knows_leader && count <= LEADER_LOOKUPS_MAX { &self.leader } else { &self.reader }
+        let is_light = count <= LEADER_LOOKUPS_MAX && earlier_calls < LEADER_CALLS_MAX;
+        if knows_leader && is_light { &self.leader } else { &self.reader }
     }
 
     pub(super) async fn propose(self: &Arc<Self>, proposal: Proposal, until: Instant) -> Forwarded {

@@ -1,8 +1,6 @@
-//! When followers get the messages that no majority has needed (`docs/decisions/0094-thrifty-replication.md`).
+//! When followers get the appends that no majority has needed (`docs/decisions/0094-thrifty-replication.md`).
 
 use std::time::{Duration, Instant};
-
-use onefold_raft::Body;
 
 /// The longest that they wait, and so what a request loses when another follower stops answering.
 const WAIT_MAX: Duration = Duration::from_millis(10);
@@ -12,25 +10,6 @@ const GAP_MAX: Duration = Duration::from_millis(5);
 
 /// For how long no append waits after a follower has passed on a request. Its clients read what it has applied.
 const SUSPENDED: Duration = Duration::from_millis(50);
-
-/// The messages that may wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Deferrable {
-    Nothing,
-    /// Followers learn of entries and commits from appends, so their readers need no heartbeat.
-    Heartbeats,
-    All,
-}
-
-impl Deferrable {
-    pub(super) fn includes(self, body: &Body) -> bool {
-        match self {
-            Self::Nothing => false,
-            Self::Heartbeats => matches!(body, Body::Heartbeat { .. }),
-            Self::All => true,
-        }
-    }
-}
 
 pub(super) struct Deferral {
     requested_at: Option<Instant>,
@@ -59,14 +38,9 @@ impl Deferral {
         self.suspended_until = now + SUSPENDED;
     }
 
-    pub(super) fn deferrable(&self, now: Instant) -> Deferrable {
-        if now >= self.allowed_until {
-            Deferrable::Nothing
-        } else if now < self.suspended_until {
-            Deferrable::Heartbeats
-        } else {
-            Deferrable::All
-        }
+    /// Whether appends may wait.
+    pub(super) fn is_allowed(&self, now: Instant) -> bool {
+        (self.suspended_until..self.allowed_until).contains(&now)
     }
 
     /// Whether the messages that rounds have deferred are to be sent now.
@@ -93,7 +67,7 @@ mod tests {
         let start = Instant::now();
         let mut deferral = Deferral::new(start);
         deferral.note_request(start);
-        assert_eq!(deferral.deferrable(start), Deferrable::Nothing);
+        assert!(!deferral.is_allowed(start));
         for quarters in 0..=4 {
             let now = start + WAIT_MAX / 4 * quarters;
             deferral.note_request(now);
@@ -113,7 +87,7 @@ mod tests {
         assert!(deferral.is_due(now, true));
 
         deferral.suspend(now);
-        assert_eq!(deferral.deferrable(now), Deferrable::Heartbeats);
+        assert!(!deferral.is_allowed(now));
         assert!(!deferral.is_due(now, true));
     }
 }

@@ -107,7 +107,7 @@ impl Rounds for Driver {
             commits.hurry(now);
             deferral.suspend(now);
         }
-        out.deferrable = deferral.deferrable(now);
+        out.is_deferring = deferral.is_allowed(now);
         let has_commits = consensus.end_round(out)?;
         if std::mem::take(&mut out.has_watched_commit) {
             commits.note_watched(now);

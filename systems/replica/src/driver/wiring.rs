@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use onefold_log::{Log, Write};
-use onefold_raft::{Body, Entry, Persist, PersistSequence, SnapshotMark};
+use onefold_raft::{Entry, Persist, PersistSequence, SnapshotMark};
 use onefold_replica_core::consensus::{GroupChange, Notice, Outputs, Report};
 use onefold_replica_core::frames::FrameKind;
 use onefold_replica_core::spool::Stretch;
@@ -13,7 +13,6 @@ use onefold_types::{GroupId, LogIndex, NodeId};
 use onefold_worker::boxed;
 use tokio::sync::Semaphore;
 
-use super::deferral::Deferrable;
 use super::notices::Notices;
 use crate::apply::Appliers;
 use crate::liveness::LivenessChange;
@@ -38,8 +37,8 @@ pub(crate) struct Wiring {
     unwatched: BTreeSet<GroupId>,
     /// Whether a command that was proposed here has been committed in any other, since the driver looked.
     pub(super) has_watched_commit: bool,
-    /// What the unwatched groups may defer in this round.
-    pub(super) deferrable: Deferrable,
+    /// Whether the unwatched groups may defer appends in this round.
+    pub(super) is_deferring: bool,
     notices: Notices,
     /// The next append.
     writes: Vec<Write>,
@@ -62,7 +61,7 @@ impl Wiring {
             pinned: BTreeMap::new(),
             unwatched: BTreeSet::new(),
             has_watched_commit: false,
-            deferrable: Deferrable::Nothing,
+            is_deferring: false,
             notices: Notices::new(),
             writes: Vec::new(),
             persists: Vec::new(),
@@ -233,8 +232,8 @@ impl Outputs for Wiring {
         self.notices.log(&self.shared, notice);
     }
 
-    fn may_defer(&self, cell: &Arc<GroupCell>, body: &Body) -> bool {
-        self.deferrable.includes(body) && self.unwatched.contains(&cell.id)
+    fn may_defer(&self, cell: &Arc<GroupCell>) -> bool {
+        self.is_deferring && self.unwatched.contains(&cell.id)
     }
 
     fn has_given_up(proposer: &Proposer) -> bool {

@@ -395,6 +395,7 @@ impl Plan {
             uncommitted_bytes_max: self.uncommitted_bytes_max,
             unapplied_bytes_max: self.unapplied_bytes_max,
             reads_pending_max: 64,
+            has_thrifty_reads: id.0.is_multiple_of(2),
             disk_stall_ticks: self.disk_stall_ticks,
             election_rank: ((id.0 + group.0) % (self.rank_max + 1)) as u32,
             promotion_lag_max: self.promotion_lag_max,
