@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{RootCertStore, SupportedProtocolVersion};
+use rustls::{CipherSuite, RootCertStore, SupportedProtocolVersion};
 
 use crate::certificate::Certificate;
 use crate::connector::server_name;
@@ -25,7 +25,9 @@ use crate::{Login, Subject, TlsError, file};
     reason = "ring has no post-quantum key exchange; aws-lc takes minutes more to build"
 )]
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
-    let provider = rustls::crypto::ring::default_provider();
+    let mut provider = rustls::crypto::ring::default_provider();
+    // It is as strong as the key exchange, and takes ten rounds where AES-256 takes fourteen.
+    provider.cipher_suites.sort_by_key(|it| it.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
     #[cfg(feature = "all-ecdsa")]
     let provider = crate::ecdsa::extend(provider);
     Arc::new(provider)

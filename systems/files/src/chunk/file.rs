@@ -1,7 +1,7 @@
 //! One replica on disk: appending, reading, recovering. Blocks the calling thread.
 //!
 //! Whole pieces, of which large files consist, bypass the page cache unless they are read often
-//! (`docs/decisions/0059-large-transfers.md`). Everything smaller goes through it.
+//! (`docs/decisions/0059-large-transfers.md`). So do appends of a block or more. Everything else goes through it.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -32,6 +32,9 @@ const DIRECT_READS_MAX: u8 = 3;
 
 /// Whole pieces in a full chunk.
 const PIECES_MAX: usize = CHUNK_BYTES_MAX as usize / PIECE_BYTES_MAX;
+
+/// An append with a piece of this size bypasses the page cache.
+const DIRECT_PIECE_BYTES_MIN: usize = 64 << 10;
 
 /// An append with a piece of this size gives way to the log. Those of small files never wait.
 const BULK_PIECE_BYTES_MIN: usize = 512 << 10;
@@ -164,34 +167,36 @@ impl ChunkFile {
 
     /// Takes one sync, unless the device asks for slices. The header then goes with the last of them.
     fn write_durably(&self, writes: &[(u64, Bytes)], fsyncs: &DurationHistogram) -> io::Result<()> {
-        let write_and_sync = |writes: &[(u64, Bytes)]| {
-            for (at, bytes) in writes {
-                self.file.write_all_at(bytes, *at)?;
-            }
-            let _timer = Timer::start(fsyncs);
-            onefold_disk::sync_data(self.file.raw(), &self.path)
-        };
         let (data, header) = writes.split_at(writes.partition_point(|(at, _)| *at >= DATA_AT));
         let longest = data.iter().map(|(_, piece)| piece.len()).max().unwrap_or(0);
-        if longest < BULK_PIECE_BYTES_MIN {
-            return write_and_sync(writes);
+        if longest < DIRECT_PIECE_BYTES_MIN {
+            return self.write_and_sync(writes, fsyncs);
         }
         let is_run = data.windows(2).all(|it| it[0].0 + it[0].1.len() as u64 == it[1].0);
         assert!(is_run, "the pieces of an append lie behind each other");
         let start = data[0].0;
         let end = start + data.iter().map(|(_, piece)| piece.len() as u64).sum::<u64>();
-        let device = self.device.get_or_init(|| Device::of(&self.path));
-        device.write_bulk(start..end, |slice| {
-            let mut writes = within(data, &slice);
-            if longest >= PIECE_BYTES_MAX {
-                self.file.write_direct_at(writes.iter().map(|(_, part)| &part[..]), slice.start)?;
-                writes.clear();
-            }
-            if slice.end == end {
-                writes.extend_from_slice(header);
-            }
-            write_and_sync(&writes)
-        })
+        let write_slice = |slice: Range<u64>| {
+            let parts = within(data, &slice);
+            self.file.write_direct_at(parts.iter().map(|(_, part)| &part[..]), slice.start)?;
+            self.write_and_sync(if slice.end == end { header } else { &[] }, fsyncs)
+        };
+        if longest < BULK_PIECE_BYTES_MIN {
+            return write_slice(start..end);
+        }
+        self.device.get_or_init(|| Device::of(&self.path)).write_bulk(start..end, write_slice)
+    }
+
+    fn write_and_sync(
+        &self,
+        writes: &[(u64, Bytes)],
+        fsyncs: &DurationHistogram,
+    ) -> io::Result<()> {
+        for (at, bytes) in writes {
+            self.file.write_all_at(bytes, *at)?;
+        }
+        let _timer = Timer::start(fsyncs);
+        onefold_disk::sync_data(self.file.raw(), &self.path)
     }
 
     /// Reads durable bytes from the disk itself and verifies them; leaves none of them in memory.
@@ -405,7 +410,7 @@ mod tests {
     #[test]
     fn an_append_in_slices_leaves_the_same_bytes() {
         let identity = Identity { chunk: ChunkId(1), cluster: ClusterId(7), node: NodeId(1) };
-        for piece_bytes in [BULK_PIECE_BYTES_MIN, PIECE_BYTES_MAX] {
+        for piece_bytes in [DIRECT_PIECE_BYTES_MIN, BULK_PIECE_BYTES_MIN, PIECE_BYTES_MAX] {
             let data: Bytes = (0..piece_bytes + 300).map(|at| (at % 251) as u8).collect();
             for vault in [Vault::default(), Vault::new(Key::random())] {
                 let folder = tempfile::tempdir().unwrap();

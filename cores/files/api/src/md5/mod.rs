@@ -66,11 +66,14 @@ impl Md5 {
         }
         if count > 1 {
             // Spare lanes repeat a stream.
-            let inputs: [_; LANES] = core::array::from_fn(|lane| &streams[lane % count]);
-            let words = lanes::compress(
-                inputs.map(|it| it.0.words),
-                inputs.map(|it| &it.1.as_chunks().0[..blocks]),
-            );
+            let lanes: [_; LANES] = core::array::from_fn(|lane| &streams[lane % count]);
+            let states = lanes.map(|it| it.0.words);
+            let inputs = lanes.map(|it| &it.1.as_chunks().0[..blocks]);
+            let words = if count == 2 {
+                lanes::compress_two([states[0], states[1]], [inputs[0], inputs[1]]).to_vec()
+            } else {
+                lanes::compress_four(states, inputs).to_vec()
+            };
             for ((md5, bytes), words) in streams.iter_mut().zip(words) {
                 (md5.words, md5.blocks) = (words, md5.blocks.wrapping_add(blocks as u64));
                 bytes.advance(blocks * BLOCK_SIZE);

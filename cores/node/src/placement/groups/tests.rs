@@ -169,7 +169,11 @@ fn nothing_is_changed_while_a_change_is_under_way_or_would_cost_the_majority() {
     assert_eq!(change(&world, &world.groups[0]), None, "node 1 alone is no majority of two");
     let lost = may_remove(&world, &Catalog::default(), NodeId(3)).unwrap_err();
     assert_eq!((lost.rest, lost.up), (set(&[1, 2]), set(&[1])));
-    assert_eq!(may_remove(&world, &Catalog::default(), NodeId(2)), Ok(()), "it would leave node 1, which answers");
+    assert_eq!(
+        may_remove(&world, &Catalog::default(), NodeId(2)),
+        Ok(()),
+        "it would leave node 1, which answers"
+    );
 }
 
 #[test]
