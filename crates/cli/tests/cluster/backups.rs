@@ -240,7 +240,7 @@ fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_f
     let refused = cluster.run(&["backup", "create", &target("once")]);
     let error = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success(), "{error}");
-    for words in ["the keyspace team has no leader", "kv keyspace delete team --force"] {
+    for words in ["the keyspace team has no leader", "kv keyspace remove team --force"] {
         assert!(error.contains(words), "{error}");
     }
     cluster.wait_for("the schedule's worker fails", |cluster| {

@@ -68,7 +68,7 @@ async fn a_configuration_is_checked_and_each_of_its_webhooks_has_a_reader() {
     assert_eq!(client.put(CONFIGURATION, &stored.body).await.status, 200);
     let many = (0..17).map(|number| queue(&format!("arn:aws:sqs:::hook{number}"), CREATED));
     for (queues, status, words) in [
-        (queue("arn:minio:sqs::other:webhook", CREATED), 400, "webhook add"),
+        (queue("arn:minio:sqs::other:webhook", CREATED), 400, "webhook create"),
         (queue("arn:minio:sqs::hook:kafka", CREATED), 400, "not the ARN of a webhook"),
         (queue(ARN, "<Event>s3:*</Event>"), 400, "there is no event"),
         (queue(ARN, "<Event>s3:ObjectAccessed:*</Event>"), 501, "--event put,delete"),
