@@ -101,7 +101,8 @@ impl Raft {
             return None;
         }
         // A heartbeat to a follower that is behind would make the driver send the appends that it holds back.
-        voters.sort_by_key(|(_, it)| (it.matched() < self.commit, !it.has_confirmed_reads));
+        voters
+            .sort_by_key(|(_, voter)| (voter.matched() < self.commit, !voter.has_confirmed_reads));
         Some(voters.into_iter().take(needed).map(|(id, _)| *id).collect())
     }
 
