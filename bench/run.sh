@@ -4,9 +4,9 @@
 #   bench/run.sh [NAME]...   by default all; NAME is that of a file in results/, without its ending
 #
 # It needs root, Go, and on the path: minio, weed, kube-apiserver and rclone. It installs the other peers.
-# By its loads' sizes it takes an estimated four hours and 60 GB of disk.
+# It takes about an hour for each round, and 60 GB of disk. BENCH_ROUNDS sets the rounds, by default 3.
 # It refuses to measure while other programs are at work;
-# with BENCH_BUSY=mark it measures, and says so in the result and on the page. Further settings: common/record.sh.
+# with BENCH_BUSY=mark it measures and says so in the result, which the page then refuses. Further settings: common/record.sh.
 set -euo pipefail
 cd "$(dirname "$0")/common"
 export BENCH_RESULTS=${PWD%/*}/results
@@ -14,9 +14,9 @@ export BENCH_BUSY=${BENCH_BUSY:-refuse}
 . record.sh
 cd ..
 
-turns="--rounds 3 --seconds 10"
-curve="--nodes 3,12 --rounds 3 --seconds 10"
-moderate="$curve --moderate --loads put-1k,get-1k,get-1k-one,get-4m,cat"
+rounds="--rounds ${BENCH_ROUNDS:-3}"
+turns="$rounds --seconds 10"
+moderate="$turns --nodes 3,12 --moderate --loads put-1k,get-1k,get-1k-one,get-4m"
 
 # Calls a function for each measurement, with: its name, the folder and argument of its script, further flags.
 for_each() {
@@ -24,13 +24,13 @@ for_each() {
   $1 kv-ranges kv ranges "$turns --keys 20000 --clients 256"
   $1 kv-watch kv watch "$turns --watchers 10000 --puts-under-way 1"
   $1 kv-lists kv lists "$turns"
-  $1 kv-kubernetes kv kubernetes "--rounds 3 --nodes 1000 --pods 100 --maps 4000"
+  $1 kv-kubernetes kv kubernetes "$rounds --nodes 1000 --pods 100 --maps 4000"
   $1 s3-small s3 small "$turns --clients 16 --objects 2000 --actions put,get,delete"
   $1 s3-packed s3 small "$turns --clients 16 --objects 100 --actions put --storage packed"
   $1 s3-medium s3 small "$turns --clients 16 --objects 2000 --actions put,get --bytes 131072"
   $1 s3-listing s3 listing "$turns --keys 5000"
   $1 s3-large s3 large "$turns --mib 64 --loads put,get,get-degraded-again"
-  $1 import import "" "--small 10000 --large 24 --large-mib 64"
+  $1 import import "" "$rounds --small 10000 --large 24 --large-mib 64"
   $1 mount mount "" "--systems onefold,exclusive,moosefs --scale 0.3"
   $1 mount-cache mount cache "--scale 0.375"
   $1 mount-copy mount copy ""
@@ -40,10 +40,11 @@ for_each() {
   $1 services-ledger services ledger "$turns --only pair,durable,redis,redis-memory"
   $1 security security encryption "$turns"
   $1 security-small security small "$turns"
-  $1 tenants tenants "" "$turns --requests 2000 --loads listers=64 writers=256 large=16"
+  $1 tenants tenants "" "$turns --requests 2000 --loads listers=64 writers=256"
+  # In fewer rounds, each of which has a new cluster, these uploads would fill the disk.
+  $1 tenants-large tenants "" "--rounds 4 --seconds 10 --requests 2000 --loads large=16"
   $1 scale-moderate scale cpu "$moderate"
   $1 scale-separate scale separate "$moderate"
-  $1 scale-saturated scale cpu "$curve --loads put-1k,get-1k,get-4m"
   $1 scale-notifications scale notifications "--puts 2000"
   $1 scale-increments scale increments "--snapshots --names 100000,1000000 --base-port 25000"
   $1 scale-names scale names "--millions 1 10 100 --requests 40000"
