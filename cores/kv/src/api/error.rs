@@ -137,8 +137,9 @@ pub enum KvError {
     },
     /// The keyspace is being filled. It answers when that is done.
     #[error(
-        "an import or a restore into this keyspace has begun and not ended; repeat it to finish it, \
-         or give an import up with `onefold kv import-etcd --abort`"
+        "an import or a restore into this keyspace has begun and not ended; on a standby, wait until \
+         it has copied the keyspace; elsewhere repeat the command to finish it, or give an import \
+         up with `onefold kv import-etcd --abort`"
     )]
     Importing,
     /// A step of an import does not fit the keyspace, or the steps before.

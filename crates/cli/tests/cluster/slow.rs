@@ -2,12 +2,15 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{scope, sleep};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use onefold_hypervisor::simulated;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::local_cluster::LocalCluster;
+use crate::local_cluster::{LocalCluster, free_base_port, onefold};
+use crate::namespace_groups::places;
+use crate::readme::must;
 
 fn status(cluster: &LocalCluster) -> Value {
     let output = cluster.run(&["status", "--output", "json"]);
@@ -34,6 +37,64 @@ fn status_tells_of_a_pause_and_of_what_fragments_wait_for() {
         let text = cluster.run(&["status"]).stdout;
         String::from_utf8_lossy(&text).contains("for node 3, which is in its grace period")
     });
+    cluster.stop();
+}
+
+/// Pauses each node in turn while the others are asked, and returns the longest time that this has taken.
+fn slowest_beside_paused_nodes(cluster: &LocalCluster, ask: impl Fn(&str)) -> Duration {
+    let mut slowest = Duration::ZERO;
+    for paused in &cluster.nodes {
+        cluster.signal(paused.id, Signal::STOP);
+        let began = Instant::now();
+        for node in cluster.nodes.iter().filter(|node| node.id != paused.id) {
+            ask(&node.peer);
+        }
+        slowest = slowest.max(began.elapsed());
+        cluster.signal(paused.id, Signal::CONT);
+        sleep(Duration::from_secs(5));
+    }
+    slowest
+}
+
+#[simulated]
+#[test]
+#[ignore = "slow"]
+fn no_lookup_waits_for_its_timeout_at_a_paused_holder() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut program = onefold();
+    program.env("ONEFOLD_NAMESPACE_GROUPS", "1").env("ONEFOLD_NAMESPACE_REPLICAS", "3");
+    let mut cluster = LocalCluster::start_from(program, folder.path(), 5, free_base_port(), &[]);
+    let mut bucket = String::new();
+    let mut number = 0;
+    cluster.wait_for("a bucket in the further group", |cluster| {
+        number += 1;
+        bucket = format!("bucket-{number}");
+        cluster.must(&["fs", "mkdir", &format!("/{bucket}")]);
+        places(cluster).get(&bucket).is_some_and(|group| group != "files")
+    });
+    let file = format!("/{bucket}/x");
+    must(&cluster, folder.path(), &format!("echo x >x; onefold fs put x {file}"));
+    let slowest = slowest_beside_paused_nodes(&cluster, |peer| {
+        must(&cluster, folder.path(), &format!("onefold --endpoint {peer} fs stat {file}"));
+    });
+    assert!(slowest < Duration::from_secs(3), "{slowest:?} of simulated time");
+    cluster.stop();
+}
+
+#[simulated]
+#[test]
+#[ignore = "slow"]
+fn no_coded_read_waits_for_its_timeout_at_a_paused_holder() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let cluster = LocalCluster::start(folder.path(), 3);
+    let store = "onefold fs mkdir /coded; onefold fs storage /coded 2+1
+                 head -c 24000000 /dev/urandom >x; onefold fs put x /coded/x";
+    must(&cluster, folder.path(), store);
+    let slowest = slowest_beside_paused_nodes(&cluster, |peer| {
+        let read = format!("onefold --endpoint {peer} fs cat /coded/x | cmp - x");
+        must(&cluster, folder.path(), &read);
+    });
+    assert!(slowest < Duration::from_secs(5), "{slowest:?} of simulated time");
     cluster.stop();
 }
 

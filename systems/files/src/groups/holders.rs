@@ -27,6 +27,10 @@ use crate::content::class;
 /// this node, so only a call finds out that one hangs.
 const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A holder that is so late is asked for a sign of life, and is left if that takes the second time.
+const LATE_AFTER: Duration = Duration::from_millis(250);
+const ECHO_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// How long a slow node waits for the leader before it reads its own replica after all.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -236,6 +240,14 @@ impl Holders {
         format!("no node of the group {} has answered in time", self.id)
     }
 
+    /// Ends if a holder whose answer is late gives no sign of life either. The root's holders are watched otherwise.
+    async fn until_silent(&self, holder: NodeId, wait: Duration) {
+        sleep(wait + LATE_AFTER).await;
+        if self.id == ROOT || Box::pin(self.peers.answers(holder, ECHO_TIMEOUT)).await {
+            std::future::pending().await
+        }
+    }
+
     /// Asks the holders in turn until one answers; nothing as soon as the route is another. Sets `doubt` to a node
     /// that a call may have reached, and that has not answered.
     async fn ask<M: Method>(
@@ -260,8 +272,16 @@ impl Holders {
                     let timeout =
                         if self.id == ROOT { left } else { left.min(wait + HOLDER_TIMEOUT) };
                     let before = doubt.replace(holder);
-                    match self.peers.call::<M>(holder, class, request, Bytes::new(), timeout).await
-                    {
+                    let call = self.peers.call::<M>(holder, class, request, Bytes::new(), timeout);
+                    let outcome = tokio::select! {
+                        biased;
+                        outcome = call => outcome,
+                        () = self.until_silent(holder, wait) => {
+                            reason = format!("node {holder} gives no sign of life");
+                            continue;
+                        }
+                    };
+                    match outcome {
                         Ok((answer, _)) => {
                             first.store(holder.get(), Ordering::Relaxed);
                             *doubt = before;

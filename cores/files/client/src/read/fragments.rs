@@ -128,18 +128,14 @@ impl<H: Host> ChunkReader<H> {
         read
     }
 
-    /// Decodes beside a holder that is late only within the budget for hedging, since that takes K reads.
+    /// Decodes beside a holder that is late by the rules for hedging, in which that counts as K reads.
     async fn read_part(
         &self,
         fragments: &Fragments<'_>,
         index: usize,
         part: ReadRequest,
     ) -> Option<Bytes> {
-        let delay = {
-            let mut state = self.state.lock();
-            state.counts.reads += 1;
-            state.hedge(part).begin()
-        };
+        let (delay, began) = (self.begin_read(part), self.host.now());
         let decoded = pin!(async {
             let known = fragments.others(index, part, None).await.ok()?;
             self.state.lock().counts.degraded += 1;
@@ -149,37 +145,28 @@ impl<H: Host> ChunkReader<H> {
             return decoded.await;
         }
         let mut direct = pin!(async {
-            let began = self.host.now();
             let bytes = fragments.ask(index, part).await.ok()?;
             let took = self.host.now() - began;
             self.state.lock().hedge(part).learn(took);
             Some(bytes)
         });
-        let may_hedge = || {
-            let mut state = self.state.lock();
-            let may = state.hedge(part).may_hedge_with(fragments.coded.coding.code.data() as u32);
-            state.counts.hedged += u64::from(may);
-            may
-        };
-        let in_time = match select(direct.as_mut(), pin!(self.host.sleep(delay))).await {
-            Either::Left((answer, _)) => Some(answer),
-            Either::Right(_) => None,
-        };
-        let answer = match in_time {
-            Some(answer) => answer,
-            None if may_hedge() => {
-                return match select(direct, decoded).await {
-                    Either::Left((None, decoded)) => decoded.await,
-                    Either::Right((None, direct)) => direct.await,
-                    Either::Left((bytes, _)) => bytes,
-                    Either::Right((bytes, _)) => {
-                        self.state.lock().counts.hedges_won += 1;
-                        bytes
-                    }
-                };
+        let requests = fragments.coded.coding.code.data() as u32;
+        let hedged = pin!(self.until_hedged(part, delay, requests));
+        if let Either::Left((answer, _)) = select(direct.as_mut(), hedged).await {
+            return if answer.is_some() { answer } else { decoded.await };
+        }
+        match select(direct, decoded).await {
+            Either::Left((None, decoded)) => decoded.await,
+            Either::Right((None, direct)) => direct.await,
+            Either::Left((bytes, _)) => bytes,
+            Either::Right((bytes, _)) => {
+                let now = self.host.now();
+                let mut state = self.state.lock();
+                state.counts.hedges_won += 1;
+                // The holder takes this long at least. One that hangs would else never count as slow.
+                state.latencies.record(fragments.coded.holder(index), now - began, now);
+                bytes
             }
-            None => direct.await,
-        };
-        if answer.is_some() { answer } else { decoded.await }
+        }
     }
 }

@@ -29,6 +29,16 @@ const READS_FOR_ONE: u32 = 20;
 /// Further requests that may be saved up.
 const SAVED_MAX: u32 = 10;
 
+/// A read that takes so many times the usual delay, and at least this long, is overdue.
+const OVERDUE_FACTOR: u32 = 4;
+const OVERDUE_MIN: Duration = Duration::from_millis(500);
+
+/// How much longer a read waits for its further request if the budget has none. Its node then more likely hangs than
+/// is busy, and the read would else wait for its timeout.
+pub(super) fn until_overdue(delay: Duration) -> Duration {
+    (delay * OVERDUE_FACTOR).max(OVERDUE_MIN) - delay
+}
+
 /// What is learned from reads of about the same size.
 #[derive(Debug)]
 pub(super) struct HedgePolicy {
@@ -54,14 +64,9 @@ impl HedgePolicy {
         self.usual
     }
 
-    /// Whether a further request may be made: they are few, so that a time in which all is slow does
+    /// Whether so many further requests may be made: they are few, so that a time in which all is slow does
     /// not double the load.
-    pub(super) fn may_hedge(&mut self) -> bool {
-        self.may_hedge_with(1)
-    }
-
-    /// The same for so many at once.
-    pub(super) fn may_hedge_with(&mut self, requests: u32) -> bool {
+    pub(super) fn may_hedge(&mut self, requests: u32) -> bool {
         let cost = requests.min(SAVED_MAX) * READS_FOR_ONE;
         let may = self.credit >= cost;
         if may {
@@ -108,12 +113,12 @@ mod tests {
     #[test]
     fn one_read_in_twenty_may_ask_another_replica() {
         let mut hedge = HedgePolicy::default();
-        let at_once = |hedge: &mut HedgePolicy| (0..100).filter(|_| hedge.may_hedge()).count();
+        let at_once = |hedge: &mut HedgePolicy| (0..100).filter(|_| hedge.may_hedge(1)).count();
         assert_eq!(at_once(&mut hedge), SAVED_MAX as usize, "the first reads need not wait");
         let mut asked = 0;
         for _ in 0..2_000 {
             hedge.begin();
-            asked += u32::from(hedge.may_hedge());
+            asked += u32::from(hedge.may_hedge(1));
         }
         assert_eq!(asked, 100);
         for _ in 0..2_000 {

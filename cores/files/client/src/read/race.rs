@@ -29,24 +29,23 @@ pub(super) struct Race {
     pub(super) won: Option<(usize, Bytes)>,
 }
 
-/// Asks nodes in this order until one gives the bytes. If `hedge_delay` passes without an answer, the next
-/// one is asked beside it, once and if `may_hedge` allows it.
+/// Asks nodes in this order until one gives the bytes. If `until_hedged` ends without an answer, the next
+/// one is asked beside it, once.
 /// `ask` also says what time it is.
 pub(super) async fn race<P: Future<Output = ()>, F: Future<Output = Result<Bytes, ChunkError>>>(
     nodes: &[NodeId],
-    hedge_delay: impl Fn() -> P,
-    may_hedge: impl FnOnce() -> bool,
+    until_hedged: impl Fn() -> P,
     ask: impl Fn(NodeId) -> (Duration, F),
 ) -> Race {
     let (mut asked, mut answers) = (Vec::new(), FuturesUnordered::new());
-    let mut may_hedge = Some(may_hedge);
+    let mut has_hedged = false;
     for (place, &node) in nodes.iter().enumerate() {
         let (began, answer) = ask(node);
         asked.push(Asked { node, began, problem: None });
         answers.push(async move { (place, answer.await) });
         while !answers.is_empty() {
-            let in_time = if may_hedge.is_some() && asked.len() < nodes.len() {
-                match select(answers.next(), pin!(hedge_delay())).await {
+            let in_time = if !has_hedged && asked.len() < nodes.len() {
+                match select(answers.next(), pin!(until_hedged())).await {
                     Either::Left((answer, _)) => answer,
                     Either::Right(_) => None,
                 }
@@ -56,8 +55,10 @@ pub(super) async fn race<P: Future<Output = ()>, F: Future<Output = Result<Bytes
             match in_time {
                 Some((place, Ok(bytes))) => return Race { asked, won: Some((place, bytes)) },
                 Some((place, Err(error))) => asked[place].problem = Some(error),
-                None if may_hedge.take().is_some_and(|may| may()) => break,
-                None => {}
+                None => {
+                    has_hedged = true;
+                    break;
+                }
             }
         }
     }
@@ -95,26 +96,23 @@ mod tests {
     #[test]
     fn a_silent_node_is_not_waited_for() {
         let nodes_asked = [NODES[0], NODES[2], NODES[1]];
-        let race = race(&nodes_asked, || ready(()), || true, ask).now_or_never().expect("it ends");
+        let race = race(&nodes_asked, || ready(()), ask).now_or_never().expect("it ends");
         assert_eq!(nodes(&race), [1, 3]);
         assert_eq!(race.won, Some((1, "x".into())));
     }
 
     #[test]
     fn a_node_that_fails_is_followed_by_the_next() {
-        let race = race(&NODES[1..], pending, || unreachable!("nothing is late"), ask)
-            .now_or_never()
-            .expect("it ends");
+        let race = race(&NODES[1..], pending, ask).now_or_never().expect("it ends");
         assert_eq!(nodes(&race), [2, 3]);
         assert!(race.asked[0].problem.is_some() && race.won.is_some());
-        let race =
-            super::race(&NODES[1..2], pending, || true, ask).now_or_never().expect("it ends");
+        let race = super::race(&NODES[1..2], pending, ask).now_or_never().expect("it ends");
         assert_eq!((nodes(&race), race.won), (vec![2], None));
     }
 
     #[test]
-    fn no_second_node_is_asked_when_it_may_not() {
-        let race = race(&[NODES[0], NODES[2]], || ready(()), || false, ask);
+    fn no_second_node_is_asked_before_its_time() {
+        let race = race(&[NODES[0], NODES[2]], pending, ask);
         assert!(race.now_or_never().is_none(), "the first one is waited for");
     }
 }

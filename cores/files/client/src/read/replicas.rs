@@ -12,7 +12,7 @@ use onefold_files_host::Host;
 use onefold_types::NodeId;
 
 use super::ChunkReader;
-use super::hedge::HedgePolicy;
+use super::hedge::{HedgePolicy, until_overdue};
 use super::latencies::Latencies;
 use super::race::{Asked, race};
 use super::shared::SharedCells;
@@ -72,24 +72,32 @@ impl<H: Host> ChunkReader<H> {
         around_damage(request, |request| self.read_first(&nodes, request)).await
     }
 
+    /// Counts a read, and says how long its first node is waited for.
+    pub(super) fn begin_read(&self, request: ReadRequest) -> Duration {
+        let mut state = self.state.lock();
+        state.counts.reads += 1;
+        state.hedge(request).begin()
+    }
+
+    /// Ends when so many further requests are to be made beside a read that has no answer yet.
+    pub(super) async fn until_hedged(&self, request: ReadRequest, delay: Duration, requests: u32) {
+        self.host.sleep(delay).await;
+        let is_within_budget = self.state.lock().hedge(request).may_hedge(requests);
+        if !is_within_budget {
+            self.host.sleep(until_overdue(delay)).await;
+        }
+        self.state.lock().counts.hedged += 1;
+    }
+
     async fn read_first(
         &self,
         nodes: &[NodeId],
         request: ReadRequest,
     ) -> Result<Bytes, ChunkError> {
-        let delay = {
-            let mut state = self.state.lock();
-            state.counts.reads += 1;
-            state.hedge(request).begin()
-        };
-        let may_hedge = || {
-            let mut state = self.state.lock();
-            let may = state.hedge(request).may_hedge();
-            state.counts.hedged += u64::from(may);
-            may
-        };
+        let delay = self.begin_read(request);
+        let until_hedged = || self.until_hedged(request, delay, 1);
         let ask = |node| (self.host.now(), self.host.read(node, request));
-        let race = race(nodes, || self.host.sleep(delay), may_hedge, ask).await;
+        let race = race(nodes, until_hedged, ask).await;
         let own = self.host.node();
         let mut problem = ChunkError::NotFound { chunk: request.at.chunk, node: own };
         let mut state = self.state.lock();
