@@ -12,7 +12,7 @@ use md5::{Digest, Md5};
 use onefold_cipher::{SECTOR_BYTES, Sectors};
 use onefold_files::encryption::FileKey;
 use onefold_files::limits::FILE_BYTES_MAX;
-use onefold_files::{Attributes, Content, Extent, Version, etag};
+use onefold_files::{Attributes, Content, Extent, Hasher, Version, etag};
 use onefold_image::ImageError;
 use onefold_image::methods::Keep;
 use onefold_s3::import::store_part_sizes;
@@ -30,6 +30,8 @@ use crate::source::{VersionError, check_etag, header, request, whole};
 const SMALL_BYTES_MAX: u64 = 64 << 10;
 /// Ranges of one object that are read at once.
 const RANGES_AT_ONCE: usize = 4;
+/// Bytes that are handed to the hasher at once. It keeps a few such pieces, and so at most one more block.
+const HASHED_BYTES: usize = 512 << 10;
 /// So many fit into a command, beside other steps. Each has 1 MiB or more.
 const EXTENTS_MAX: usize = 250_000;
 /// How often the cluster hears that what was stored is still needed.
@@ -124,24 +126,30 @@ fn other_bytes() -> VersionError {
 }
 
 /// The MD5 of each of some consecutive parts.
-struct PartHasher {
+struct PartHasher<'a> {
     /// Where they end in their object.
-    ends: Vec<u64>,
-    md5: Md5,
+    ends: &'a [u64],
+    md5: Hasher,
     digests: Vec<String>,
 }
 
-impl PartHasher {
-    fn update(mut self, mut offset: u64, mut block: &[u8]) -> Self {
+impl PartHasher<'_> {
+    async fn update(&mut self, mut offset: u64, mut block: Bytes) {
         while let Some(&end) = self.ends.get(self.digests.len())
-            && let Some((last, rest)) = block.split_at_checked((end - offset) as usize)
+            && end - offset <= block.len() as u64
         {
-            self.md5.update(last);
-            self.digests.push(etag::plain(self.md5.finalize_reset().into()));
-            (offset, block) = (end, rest);
+            self.hash(block.split_to((end - offset) as usize)).await;
+            let digest = std::mem::take(&mut self.md5).finish().await;
+            self.digests.push(etag::plain(digest));
+            offset = end;
         }
-        self.md5.update(block);
-        self
+        self.hash(block).await;
+    }
+
+    async fn hash(&mut self, bytes: Bytes) {
+        for piece in bytes.chunks(HASHED_BYTES) {
+            self.md5.update(bytes.slice_ref(piece)).await;
+        }
     }
 }
 
@@ -160,23 +168,21 @@ impl Transfer<'_> {
         mut download: Download<'_>,
         ends: &[u64],
     ) -> Result<(Content, Vec<String>), VersionError> {
-        let mut hasher = PartHasher { ends: ends.to_vec(), md5: Md5::new(), digests: Vec::new() };
+        let mut hasher = PartHasher { ends, md5: Hasher::new(), digests: Vec::new() };
         let (mut offset, mut block) = download.block().await?;
         if self.listed.size <= SMALL_BYTES_MAX || block.is_empty() {
-            let digests = hasher.update(offset, &block).digests;
-            return Ok((Content::inline(self.encrypted(offset, block)), digests));
+            hasher.update(offset, block.clone()).await;
+            return Ok((Content::inline(self.encrypted(offset, block)), hasher.digests));
         }
         let mut content = Content::default();
         while !block.is_empty() {
-            let plain = block.clone();
-            let hashing = tokio::task::spawn_blocking(move || hasher.update(offset, &plain));
+            let hashing = hasher.update(offset, block.clone()).map(Ok);
             let storing = async {
                 let extents = self.job.store(self.encrypted(offset, block)).await?;
                 self.chunks.lock().extend(extents.iter().map(|extent| extent.chunk));
                 append(&mut content, extents)
             };
-            ((), (offset, block)) = tokio::try_join!(storing, download.block())?;
-            hasher = hashing.await.map_err(|error| VersionError::Unfit(error.to_string()))?;
+            ((), (), (offset, block)) = tokio::try_join!(storing, hashing, download.block())?;
         }
         Ok((content, hasher.digests))
     }

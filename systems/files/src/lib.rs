@@ -106,6 +106,8 @@ pub use etag::has_appended;
 #[cfg(feature = "node")]
 pub use groups::{FormatLevel, GroupPlace, NamespaceGroups};
 #[cfg(feature = "node")]
+pub use hasher::Hasher;
+#[cfg(feature = "node")]
 pub use local::{FilesConfig, FilesNode, LocalFiles, MountMetrics};
 pub use onefold_files_api::content::pieces;
 #[cfg(feature = "node")]

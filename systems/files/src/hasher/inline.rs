@@ -6,6 +6,12 @@ use fast_md5::Md5;
 /// A running MD5.
 pub(crate) struct Hasher(Md5);
 
+impl Default for Hasher {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Hasher {
     pub(crate) fn new() -> Self {
         Self(Md5::new())

@@ -12,7 +12,7 @@ use onefold_files_api::FilesError;
 #[cfg(not(feature = "node"))]
 pub(crate) use self::inline::Hasher;
 #[cfg(feature = "node")]
-pub(crate) use self::pooled::Hasher;
+pub use self::pooled::Hasher;
 
 /// The error of a writer that is asked for the MD5 which it was told to skip.
 pub(crate) fn skipped() -> FilesError {

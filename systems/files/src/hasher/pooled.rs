@@ -8,16 +8,23 @@ use super::pool::{POOL, Stream};
 /// First pieces up to this size are hashed at once: handing them over would cost more.
 const INLINE_BYTES: usize = 32 << 10;
 
-/// A running MD5.
-pub(crate) struct Hasher(Place);
+/// A running MD5. Those of one process are hashed together, which takes less CPU time.
+pub struct Hasher(Place);
 
 enum Place {
     Inline(Md5),
     Pooled(Stream),
 }
 
+impl Default for Hasher {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Hasher {
-    pub(crate) fn new() -> Self {
+    /// That of no bytes.
+    pub fn new() -> Self {
         Self(Place::Inline(Md5::new()))
     }
 
@@ -32,7 +39,7 @@ impl Hasher {
     }
 
     /// Takes in bytes; waits only while too many before them are not hashed.
-    pub(crate) async fn update(&mut self, bytes: Bytes) {
+    pub async fn update(&mut self, bytes: Bytes) {
         if let Place::Inline(md5) = &self.0
             && bytes.len() > INLINE_BYTES
             && let Some(stream) = POOL.open(md5.clone())
@@ -46,7 +53,7 @@ impl Hasher {
     }
 
     /// The digest of everything taken in.
-    pub(crate) async fn finish(&mut self) -> [u8; 16] {
+    pub async fn finish(&mut self) -> [u8; 16] {
         self.settle().await.finish()
     }
 

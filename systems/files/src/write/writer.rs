@@ -160,7 +160,7 @@ impl FileWriter for LocalWriter {
         }
         let commands = self.commands.clone();
         let _timer = Timer::start(&commands.histograms().writes);
-        let mut hasher = std::mem::replace(&mut self.hasher, Hasher::new());
+        let mut hasher = std::mem::take(&mut self.hasher);
         let (content, digest) = futures::join!(self.content(), hasher.finish());
         let command = self.target.into_command(content?, digest, finish)?;
         commands.run(&command).await?.into_response()?.try_into()
