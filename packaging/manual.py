@@ -5,8 +5,6 @@ The pages link to files all over the repository. So a book's sources are a copy 
 reach, each file at its path in the repository, and only links into the other book are rewritten.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

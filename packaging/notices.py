@@ -3,8 +3,6 @@
 It reads the sources that `cargo fetch` has unpacked, and fails if it finds no licence for a crate.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -5,8 +5,6 @@ ordinary diagnostics as cargo would. Dense forms are counted instead: it fails w
 more of a kind than allowed.txt says. Counts go by crate, so moving code inside one is free.
 """
 
-from __future__ import annotations
-
 import argparse
 import functools
 import json

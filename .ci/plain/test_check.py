@@ -1,7 +1,5 @@
 """Runs check.py in a small repository, on messages like cargo's."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 90
     # The tools are Debian's. Tests make namespaces and mount file systems.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       # Tests read earlier releases from the history.
@@ -59,7 +59,7 @@ jobs:
           ignored_clients, ignored_jobs, ignored_security, ignored_mounts, ignored_clusters, ignored_others,
           languages, frameworks, relay, zones, kernel, upgrade, packages, console, manual, simulators, properties, fuzz]
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4

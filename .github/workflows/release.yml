@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - name: Build the static program with Debian's C library, try it, and pack it
         run: >
-          docker run --rm --init --volume "$PWD:/source" --workdir /source --env GITHUB_REF_NAME rust:1.95-bookworm bash -ec '
+          docker run --rm --init --volume "$PWD:/source" --workdir /source --env GITHUB_REF_NAME rust:1.100-bookworm bash -ec '
           git config --global --add safe.directory /source;
           bash packaging/static.sh;
           target/static/onefold demo;

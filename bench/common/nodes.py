@@ -85,7 +85,7 @@ class Cluster:
             Node(it["id"], it["pid"], it["peer"], it["etcd"], it["s3"], it["http"]) for it in listed
         ]
 
-    def attempt(self, *words: str) -> "subprocess.CompletedProcess[str]":
+    def attempt(self, *words: str) -> subprocess.CompletedProcess[str]:
         endpoints = ",".join(node.peer for node in self.nodes[:3])
         return subprocess.run(
             [self.program, *words],

@@ -6,6 +6,7 @@ import os
 import random
 import shlex
 import sys
+import sysconfig
 import tempfile
 from functools import partial
 from importlib import import_module
@@ -148,6 +149,12 @@ def write_orders(folder: Path, size: int, form: str) -> None:
                 file.write("\n".join(draw.choices(lines, k=10_000)) + "\n")
 
 
+def with_system_python(script: Path) -> str:
+    """The command for a script of mrjob, which needs Python 3.11 or older."""
+    packages = f"PYTHONPATH={sysconfig.get_path('purelib')}"
+    return shlex.join(["env", packages, "/usr/bin/python3", str(script)])
+
+
 def works(sources: Path, size: int) -> dict[str, Work]:
     def python(name: str) -> str:
         return shlex.join([sys.executable, str(sources / f"{name}.py")])
@@ -168,7 +175,7 @@ def works(sources: Path, size: int) -> dict[str, Work]:
             {
                 "plain": plain("words_job", "text"),
                 "spark": f"SPARK_LOCAL_IP=127.0.0.1 {python('words_spark')} >seconds",
-                "mrjob": f"{python('words_mrjob')} {mrjob}",
+                "mrjob": f"{with_system_python(sources / 'words_mrjob.py')} {mrjob}",
             },
         ),
         "orders": of_orders("orders_job", "csv"),

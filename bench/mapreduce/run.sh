@@ -6,7 +6,7 @@ cd "$(dirname "$0")"
 . ../common/record.sh
 export PYTHONPATH=../common
 program=$(onefold_program)
-engines=(duckdb==2.0.1 polars==2.2.0 pyspark==4.0.1 pyarrow==27.0.0 mrjob==0.7.4)
+engines=(duckdb==2.0.1 polars==2.2.0 pyspark==4.3.0 pyarrow==27.0.0 mrjob==0.7.4)
 
 # beside_engines NAME SCRIPT [FLAG]…
 beside_engines() {

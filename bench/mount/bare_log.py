@@ -1,7 +1,5 @@
 """What this machine takes for a replicated log with no logic: only its messages and its syncs."""
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """CephFS on three object store daemons, with one monitor and one metadata server."""
 
-from __future__ import annotations
-
 import subprocess
 import uuid
 from collections.abc import Callable

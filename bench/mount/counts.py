@@ -3,8 +3,6 @@
 Needs strace, and runs in a network namespace of its own.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import tempfile

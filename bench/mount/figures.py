@@ -1,12 +1,10 @@
 """What mounts.py and scaling.py share: their flags, costs and tables."""
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import time
 from collections.abc import Callable, Collection, Sequence
-from typing import NamedTuple, Union
+from typing import NamedTuple
 
 from systems import Mount
 from work import cpu_seconds
@@ -19,7 +17,7 @@ class Cost(NamedTuple):
 
 
 # A cost, or why there is none.
-Outcome = Union[Cost, str]
+type Outcome = Cost | str
 
 
 def parser_for(description: str | None, rounds: int) -> argparse.ArgumentParser:

@@ -3,8 +3,6 @@
 Runs in a network namespace of its own.
 """
 
-from __future__ import annotations
-
 import argparse
 import filecmp
 import os

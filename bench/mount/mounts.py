@@ -1,7 +1,5 @@
 """The steps of work.py on Onefold and its peers, in turns. Runs in a network namespace of its own."""
 
-from __future__ import annotations
-
 import argparse
 import filecmp
 import os

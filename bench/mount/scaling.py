@@ -1,7 +1,5 @@
 """How the costs of Onefold's mount grow with the random writes into a file, and with a directory."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """The file systems that are compared: each starts its servers and mounts them, until a stack is closed."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

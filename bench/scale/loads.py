@@ -11,7 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
-from typing import Optional
 
 import page_cache
 import quotas
@@ -77,7 +76,7 @@ class Bench:
     """
 
     def __init__(
-        self, clusters: list[Cluster], seconds: float, quota: Optional[float], is_moderate: bool
+        self, clusters: list[Cluster], seconds: float, quota: float | None, is_moderate: bool
     ) -> None:
         self.is_moderate = is_moderate
         self.clusters, self.seconds, self.quota = clusters, seconds, quota

@@ -31,7 +31,7 @@ def call(node: Node, path: str, **request: object) -> Any:
         try:
             connection.request("POST", f"/v3/{path}", json.dumps(request).encode())
             return json.loads(connection.getresponse().readline())
-        except (OSError, ValueError, http.client.HTTPException):
+        except OSError, ValueError, http.client.HTTPException:
             return {}
 
 

@@ -49,7 +49,7 @@ class Probes:
         """Of each kind of request."""
         return min((len(times) for times in self.seconds.values()), default=0)
 
-    def add(self, other: "Probes") -> None:
+    def add(self, other: Probes) -> None:
         for request, times in other.seconds.items():
             self.seconds[request] += times
         self.failed += other.failed
@@ -80,13 +80,13 @@ def ask(
         connection.request(method, path, body, signed_headers(node.s3, method, path, QUIET))
         response = connection.getresponse()
         response.read()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         connection.close()
         return False
     return response.status == 200
 
 
-def connect(node: Node) -> "closing[http.client.HTTPConnection]":
+def connect(node: Node) -> closing[http.client.HTTPConnection]:
     return closing(http.client.HTTPConnection(node.s3, timeout=SILENCE_SECONDS_MAX))
 
 

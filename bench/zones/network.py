@@ -1,7 +1,5 @@
 """Sites that are far apart, on one machine: each is a network namespace, and a process delays the packets between them."""
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import multiprocessing

@@ -1,7 +1,5 @@
 """A cluster on the sites of a network, and requests from beside each node."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json

@@ -3,8 +3,6 @@
 Sites A and B are near each other, and C and D are far from all.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

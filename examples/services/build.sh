@@ -15,7 +15,7 @@ crate() {
 
 # The definitions of WASI's interfaces, for a handler in Python that uses no adapter.
 wit() {
-  cp -r "$(crate wasip2 1.0.4+wasi-0.2.12)/wit" "$out"
+  cp -R "$(crate wasip2 2.0.2+wasi-0.2.12)/wit" "$out"
   echo "$out/wit"
 }
 world=wasi:http/proxy@0.2.12
@@ -68,7 +68,7 @@ step_flask() {
   pip_install ../../adapters/python
   "$out/venv/bin/onefold-python" "$out/python-web.wasm"
   rm -rf "$out/flask"
-  cp -r flask "$out/flask"
+  cp -R flask "$out/flask"
   pip_install --no-compile --target "$out/flask/packages" -r flask/requirements.txt
 }
 

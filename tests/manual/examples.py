@@ -8,8 +8,6 @@ network, a /tmp and process ids of its own, so it uses the default ports and lea
 docs/testing.md has the other forms, the options of the mark, and the differences that are allowed.
 """
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import os

@@ -1,7 +1,5 @@
 """Every page opens with an example, and the runner finds examples that are wrong."""
 
-from __future__ import annotations
-
 import re
 import tempfile
 import unittest

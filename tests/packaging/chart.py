@@ -4,8 +4,6 @@ It has to run in a network and a mount namespace of its own, as chart.sh starts 
 address on loopback, its name in /etc/hosts, and its volumes, user and read-only files as rendered.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import re

@@ -6,8 +6,6 @@ Compose itself validates and resolves the file, which takes no daemon. Each cont
 network namespace on a bridge, its name in /etc/hosts, its volume, and the image's user and variables.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """What the chart renders from its values, and which values it refuses. Needs only helm."""
 
-from __future__ import annotations
-
 import subprocess
 import unittest
 from pathlib import Path

@@ -4,8 +4,6 @@ It has to run in a network namespace of its own, as chart.sh starts it. There is
 test makes the pods that the chart looks at.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 PATIENCE_SECONDS = 120
@@ -65,7 +65,7 @@ class Node:
     has_tls: bool = False
     # What is added to the stored ports of keyspaces and services, beside the node's place.
     port_offset: int = 0
-    process: Optional["subprocess.Popen[bytes]"] = None
+    process: subprocess.Popen[bytes] | None = None
 
     def address(self, port: str) -> str:
         return f"127.0.0.1:{self.base_port + 10 * (self.number - 1) + PORTS.index(port)}"
@@ -73,7 +73,7 @@ class Node:
     def data_dir(self) -> Path:
         return self.folder / "data" / f"node{self.number}"
 
-    def start(self, program: str, nodes: list["Node"], *flags: str) -> None:
+    def start(self, program: str, nodes: list[Node], *flags: str) -> None:
         command = [program, "start", f"--data-dir={self.data_dir()}", *flags]
         command += [f"--{port}={self.address(port)}" for port in PORTS]
         if nodes:
@@ -110,8 +110,8 @@ class Node:
             self.process.wait(PATIENCE_SECONDS)
 
     def run(
-        self, program: str, *arguments: str, login: Optional[Path] = None, given: bytes = b""
-    ) -> "subprocess.CompletedProcess[bytes]":
+        self, program: str, *arguments: str, login: Path | None = None, given: bytes = b""
+    ) -> subprocess.CompletedProcess[bytes]:
         command = [program, "--endpoint", self.address("listen")]
         if self.has_tls:
             command += ["--login", str(login or self.admin_login())]
@@ -125,7 +125,7 @@ class Node:
             check=False,
         )
 
-    def must(self, program: str, *arguments: str, login: Optional[Path] = None) -> bytes:
+    def must(self, program: str, *arguments: str, login: Path | None = None) -> bytes:
         done = self.run(program, *arguments, login=login)
         same((program, self.number, arguments, done.stderr, done.stdout), done.returncode, 0)
         return done.stdout
@@ -134,7 +134,7 @@ class Node:
         eventually(lambda: self.run(program, "status").returncode == 0)
         self.must(program, "status")
 
-    def connect(self, address: str, login: Optional[Path]) -> http.client.HTTPConnection:
+    def connect(self, address: str, login: Path | None) -> http.client.HTTPConnection:
         if not self.has_tls:
             return http.client.HTTPConnection(address, timeout=PATIENCE_SECONDS)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -148,10 +148,10 @@ class Node:
         address: str,
         method: str,
         path: str,
-        head: Optional[dict[str, str]] = None,
+        head: dict[str, str] | None = None,
         body: bytes = b"",
         attempts: int = 60,
-        login: Optional[Path] = None,
+        login: Path | None = None,
     ) -> Answer:
         """Asks again while the node says that it is not available, as clients do."""
         for left in reversed(range(attempts)):
@@ -166,7 +166,7 @@ class Node:
         return answer
 
     def etcd(
-        self, call: str, keyspace: str = "default", login: Optional[Path] = None, **fields: object
+        self, call: str, keyspace: str = "default", login: Path | None = None, **fields: object
     ) -> Any:
         head = {"content-type": "application/json"}
         if keyspace != "default":
@@ -185,7 +185,7 @@ class Node:
         access: str = "onefold",
         secret: str = "onefold-secret",
         attempts: int = 60,
-        headers: Optional[dict[str, str]] = None,
+        headers: dict[str, str] | None = None,
     ) -> Answer:
         """A request with Signature Version 4."""
         now, path = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), quote(path)

@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from cluster import ENVIRONMENT, PATIENCE_SECONDS, Node, eventually, running, same
 from lists import Facts, check, fields, missing, record
@@ -34,7 +34,7 @@ class Survey:
         self.json: Facts = {}
         self.metrics: Facts = {}
 
-    def run(self, label: str, *more: object, given: bytes = b"", at: Optional[Node] = None) -> Any:
+    def run(self, label: str, *more: object, given: bytes = b"", at: Node | None = None) -> Any:
         """Runs the command `label` with further arguments, and returns its last document."""
         words = [*label.split(), *map(str, more), "--output=json"]
         done = (at or self.node).run(self.program, *words, given=given)

@@ -5,7 +5,7 @@ import json
 import time
 from base64 import b64decode
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from cluster import Node, b64, running, same, unpacked
 from stored import CUSTOMER_KEY, KEEP_ALL, SSE, Site, customer, digest, once_served
@@ -19,7 +19,7 @@ STORED_PORTS = 1000
 TEAM_PORT, SERVICE_PORTS = 1060, {"pair": 1070, "durable": 1080}
 
 
-def record(answer: Any) -> Optional[list[object]]:
+def record(answer: Any) -> list[object] | None:
     same(answer, "header" in answer, True)
     for kv in answer.get("kvs", []):
         numbers = ("mod_revision", "create_revision", "version", "lease")

@@ -6,7 +6,7 @@ import re
 from base64 import b64decode
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from cluster import Node, b64, eventually, running, same, unpacked
 from level3_mount import read_mount
@@ -41,7 +41,7 @@ FAILED_JOB = "--resumable --mapper=cat --reducer=cat --input=/jobs/cities.tsv"
 Reader = Callable[[Site], None]
 
 
-def record(answer: Any) -> Optional[list[object]]:
+def record(answer: Any) -> list[object] | None:
     same(answer, "header" in answer, True)
     for kv in answer.get("kvs", []):
         return [int(kv["mod_revision"]), digest(b64decode(kv["value"]))]

@@ -3,7 +3,6 @@
 import json
 import os
 import re
-from typing import Optional
 from urllib.parse import urlencode
 
 import outside
@@ -46,7 +45,7 @@ def reads_of(site: Site, account: str, audience: str = "pods") -> object:
     ]
 
 
-def sign_in(site: Site, subject: str, nickname: str, team: str) -> Optional[str]:
+def sign_in(site: Site, subject: str, nickname: str, team: str) -> str | None:
     """The user that a person of the provider is in the cluster."""
     outside.person.update(sub=subject, nickname=nickname, teams=[team])
     node = site.any()

@@ -6,7 +6,7 @@ import json
 import re
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from cluster import Answer, Node, b64, eventually, same, sha256
 
@@ -50,7 +50,7 @@ class Site:
         self.turn += 1
         return self.nodes[self.turn % len(self.nodes)]
 
-    def must(self, *arguments: str, login: Optional[Path] = None) -> bytes:
+    def must(self, *arguments: str, login: Path | None = None) -> bytes:
         return self.any().must(self.program, *arguments, login=login)
 
     def may(self, login: Path, *arguments: str) -> bool:
@@ -69,8 +69,8 @@ class Site:
         path: str,
         query: str = "",
         body: bytes = b"",
-        headers: Optional[dict[str, str]] = None,
-        key: Optional[str] = None,
+        headers: dict[str, str] | None = None,
+        key: str | None = None,
     ) -> Answer:
         """Signed with the key of that name, by default that of the owner; "" is nobody's."""
         node = self.any()
@@ -164,8 +164,8 @@ def once_served(
     port: int,
     path: str,
     body: bytes,
-    login: Optional[Path],
-    head: Optional[dict[str, str]] = None,
+    login: Path | None,
+    head: dict[str, str] | None = None,
     method: str = "POST",
 ) -> bytes:
     """The answer at the port of a keyspace or service, which opens some time after the node."""
@@ -175,7 +175,7 @@ def once_served(
     def is_answered() -> bool:
         try:
             answer = node.request(node.moved(port), method, path, head, body, 1, login)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         bodies.append(answer.body)
         return answer.status == 200

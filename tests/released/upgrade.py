@@ -17,7 +17,7 @@ def replace(some: list[Node], program: str, nodes: list[Node], programs: list[st
         print(f"node {node.number} runs {program}", flush=True)
 
 
-def refused(done: "subprocess.CompletedProcess[bytes]", words: str) -> None:
+def refused(done: subprocess.CompletedProcess[bytes], words: str) -> None:
     same(done, (done.returncode, words in done.stderr.decode()), (1, True))
 
 

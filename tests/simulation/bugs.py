@@ -1,7 +1,5 @@
 """Switches on each bug of `planted.patch`, and has the explorer find it in episodes that seeds draw."""
 
-from __future__ import annotations
-
 import itertools
 import textwrap
 import time

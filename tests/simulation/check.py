@@ -1,7 +1,5 @@
 """Checks the simulation of whole nodes itself: which bugs it finds, and which lines it runs."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

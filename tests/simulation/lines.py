@@ -1,7 +1,5 @@
 """Measures which share of a node's lines runs under the hypervisor."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -1,7 +1,5 @@
 """Builds the program that has the planted bugs and counts its lines, and runs the explorer on it."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -38,7 +38,7 @@ def export(store: Store, instance: model.Instance, *names: str) -> Callable[...,
 class Exchange(http.server.BaseHTTPRequestHandler):
     """One request. The connection ends with its answer."""
 
-    server: "Server"
+    server: Server
 
     def do_GET(self) -> None:
         server = self.server

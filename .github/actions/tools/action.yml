@@ -12,9 +12,12 @@ runs:
       with:
         go-version-file: tests/clients/go/go.mod
         cache: false
+    - uses: actions/setup-python@v5
+      with:
+        python-version-file: .python-version
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -3,8 +3,6 @@
 An application is no part of the module. It comes with `onefold service deploy --files`.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import subprocess

@@ -9,7 +9,7 @@ use onefold_bench_common::report::{Page, Table};
 use onefold_bench_common::statistics::{Meter, Outcome};
 use onefold_bench_common::turns::{PAUSE, Turns, count};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::contenders::{Contender, Servers};
 use crate::etcd;

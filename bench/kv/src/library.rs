@@ -6,7 +6,7 @@ use anyhow::Result;
 use onefold_bench_common::statistics::{Meter, Outcome};
 use onefold_bench_common::tls::grpc_endpoint;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;

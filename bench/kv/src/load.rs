@@ -8,7 +8,7 @@ use onefold_bench_common::fleet::{Event, Fleet, TURN_MAX};
 use onefold_bench_common::statistics::{Meter, Outcome};
 use onefold_bench_common::turns::Turns;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::etcd;
 use crate::wire::{Operation, Wire};

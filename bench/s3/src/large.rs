@@ -14,7 +14,7 @@ use onefold_bench_common::statistics::Summary;
 use onefold_bench_common::tls::Transport;
 use onefold_bench_common::turns::{PAUSE, count, positive};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::deferred;
 use crate::http::Blocking;

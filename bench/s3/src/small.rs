@@ -11,7 +11,7 @@ use onefold_bench_common::report::{Page, Table};
 use onefold_bench_common::statistics::{Meter, Outcome};
 use onefold_bench_common::turns::{PAUSE, Turns, count};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use sha2::{Digest, Sha256};
 
 use crate::deferred;

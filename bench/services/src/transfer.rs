@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
-use rand::RngCore;
+use rand::Rng;
 
 use crate::Common;
 use crate::cluster::{Cluster, address, node};

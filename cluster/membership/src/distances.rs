@@ -47,7 +47,7 @@ impl Distances {
     async fn measure(&self, worker: &Worker) {
         let mut published = BTreeMap::new();
         // Each node begins with another one of a zone.
-        for turn in self.member.id.get() as usize.. {
+        for turn in self.member.id.get() as usize..usize::MAX {
             let busy = worker.busy();
             let zones = self.other_zones();
             let distances = self.of_nodes(&zones);

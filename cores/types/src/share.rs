@@ -49,7 +49,7 @@ impl Share {
         let own = self.own.fetch_add(count, Ordering::Relaxed);
         let fits =
             |total: usize| allows(own, count, total, self.pool.total_max).then(|| total + count);
-        let taken = self.pool.total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);
+        let taken = self.pool.total.try_update(Ordering::Relaxed, Ordering::Relaxed, fits);
         if taken.is_err() {
             self.own.fetch_sub(count, Ordering::Relaxed);
             return None;

@@ -65,7 +65,7 @@ pub fn plain(name: String) -> String {
 
 fn print_table(head: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>) -> anyhow::Result<()> {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING);
+    table.load_style(presets::NOTHING);
     table.set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(head.iter().map(|name| name.to_uppercase()));
     table.add_rows(rows.map(|row| row.into_iter().map(plain)));

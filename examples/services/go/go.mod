@@ -1,5 +1,5 @@
 module example/server
 
-go 1.26.0
+go 1.27.0
 
 require github.com/coder/websocket v1.8.17

@@ -1,11 +1,12 @@
 from componentize_py_types import Ok
-from wit_world import exports
-from wit_world.imports import types as http
+from wit.exports.wasi import http_v0_2
+from wit.imports.wasi.http_v0_2 import types as http
 
 visits: dict[str, int] = {}
 
 
-class IncomingHandler(exports.IncomingHandler):
+@http_v0_2.incoming_handler.guest
+class IncomingHandler(http_v0_2.IncomingHandler):
     def handle(self, request: http.IncomingRequest, out: http.ResponseOutparam) -> None:
         path = request.path_with_query() or "/"
         visits[path] = visits.get(path, 0) + 1

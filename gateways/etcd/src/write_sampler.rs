@@ -46,7 +46,7 @@ impl WriteSampler {
     fn claim(&self, now: Duration) -> bool {
         let now_micros = now.as_micros() as u64;
         let postponed = |due: u64| (due <= now_micros).then_some(now_micros + INTERVAL_MICROS);
-        self.due_micros.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok()
+        self.due_micros.try_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok()
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use fuser::{
-    Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, Owner, Request,
-    TimeOrNow,
+    Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, LockType, Mode, Owner,
+    Request, TimeOrNow,
 };
 use onefold_files::mount::{Lock, Nanos, Posix, Refusal, SECOND, Stat, mode};
 use onefold_files::{ErrorKind, FilesError};
@@ -140,6 +140,20 @@ pub(crate) fn owned(name: &OsStr) -> Bytes {
     Bytes::copy_from_slice(name.as_bytes())
 }
 
+/// A mode as stat(2) gives it.
+pub(crate) fn mode_of(kind: FileType, permissions: Mode) -> u32 {
+    let kind = match kind {
+        FileType::RegularFile => libc::S_IFREG,
+        FileType::Directory => libc::S_IFDIR,
+        FileType::Symlink => libc::S_IFLNK,
+        FileType::NamedPipe => libc::S_IFIFO,
+        FileType::Socket => libc::S_IFSOCK,
+        FileType::CharDevice => libc::S_IFCHR,
+        FileType::BlockDevice => libc::S_IFBLK,
+    };
+    kind | u32::from(permissions.bits())
+}
+
 pub(crate) fn posix(mode: u32, owner: Owner) -> Posix {
     Posix { mode, uid: Some(owner.uid), gid: Some(owner.gid), ..Posix::default() }
 }
@@ -195,11 +209,12 @@ pub(crate) fn owned_lock(
     handle: FileHandle,
     owner: LockOwner,
     range: Option<(u64, u64)>,
-    kind: i32,
+    kind: LockType,
     pid: u32,
 ) -> OwnedLock {
     let (start, last) = range.unwrap_or((0, u64::MAX));
-    let lock = Lock { is_flock: range.is_none(), is_exclusive: kind == libc::F_WRLCK, start, last };
+    let lock =
+        Lock { is_flock: range.is_none(), is_exclusive: kind == LockType::Write, start, last };
     OwnedLock { lock, owner: owner.0, pid, handle: HandleId(handle.0) }
 }
 
@@ -215,14 +230,14 @@ mod tests {
             let stat = Stat {
                 ino: Ino(2),
                 salt: 0,
-                posix: posix(mode::FILE | mode, Owner { uid: 1, gid: 1 }),
+                posix: posix(mode::FILE | mode, Owner { uid: 1, gid: 1, supplementary_gid: None }),
                 size: 0,
                 links: 1,
                 stamp: Stamp(0),
                 has_xattrs: false,
             };
             let shown = file_attr(&Attr { stat, valid_for: Duration::ZERO }, &Owners::default());
-            surely_may_open(&shown, Owner { uid, gid }, flags)
+            surely_may_open(&shown, Owner { uid, gid, supplementary_gid: None }, flags)
         };
         assert!(may_open(0o000, 0, 0, libc::O_RDWR));
         assert!(may_open(0o640, 1, 9, libc::O_RDWR));

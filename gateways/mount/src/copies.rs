@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use fuser::{Errno, ReplyWrite};
+use fuser::{Errno, ReplyCopyFileRange};
 use onefold_mount_core::{Error, HandleId, Position};
 use parking_lot::Mutex;
 
@@ -39,7 +39,7 @@ impl Copies {
         from: Position,
         to: Position,
         length: u64,
-        reply: Pending<ReplyWrite>,
+        reply: Pending<ReplyCopyFileRange>,
     ) -> Result<(), Error> {
         let Some(copied) = mount.copy_range(from, to, length).await? else {
             // The kernel then reads and writes. After `ENOSYS` it would never ask again.
@@ -48,6 +48,6 @@ impl Copies {
         if self.is_mount_synchronous || self.synchronous.lock().contains(&to.handle) {
             mount.sync(to.handle).await?;
         }
-        reply.send(|reply| reply.written(copied as u32))
+        reply.send(|reply| reply.copied(copied))
     }
 }

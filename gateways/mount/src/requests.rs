@@ -61,7 +61,7 @@ macro_rules! replies {
     )*};
 }
 
-replies!(ReplyAttr ReplyCreate ReplyData ReplyDirectoryPlus ReplyEmpty ReplyEntry ReplyLock ReplyLseek ReplyOpen ReplyStatfs ReplyWrite ReplyXattr);
+replies!(ReplyAttr ReplyCopyFileRange ReplyCreate ReplyData ReplyDirectoryPlus ReplyEmpty ReplyEntry ReplyLock ReplyLseek ReplyOpen ReplyStatfs ReplyWrite ReplyXattr);
 
 /// A reply that whoever comes first may take.
 pub(crate) struct Pending<R>(Arc<Mutex<Option<R>>>);

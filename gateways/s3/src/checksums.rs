@@ -84,9 +84,6 @@ impl Algorithm {
         Self::XxHash3,
         Self::XxHash128,
     ];
-    /// Those for which `s3s` has no field.
-    pub(crate) const CARRIED: [Self; 5] =
-        [Self::Sha512, Self::Md5, Self::XxHash64, Self::XxHash3, Self::XxHash128];
 
     /// As requests name it: `CRC32`, …
     pub(crate) const fn name(self) -> &'static str {

@@ -83,9 +83,11 @@ macro_rules! set_checksum {
             Some((Algorithm::Crc64Nvme, value)) => $output.checksum_crc64nvme = Some(value),
             Some((Algorithm::Sha1, value)) => $output.checksum_sha1 = Some(value),
             Some((Algorithm::Sha256, value)) => $output.checksum_sha256 = Some(value),
-            Some((other, value)) => {
-                $output.checksum_sha256 = Some($crate::extra_checksums::value(other, &value));
-            }
+            Some((Algorithm::Sha512, value)) => $output.checksum_sha512 = Some(value),
+            Some((Algorithm::Md5, value)) => $output.checksum_md5 = Some(value),
+            Some((Algorithm::XxHash64, value)) => $output.checksum_xxhash64 = Some(value),
+            Some((Algorithm::XxHash3, value)) => $output.checksum_xxhash3 = Some(value),
+            Some((Algorithm::XxHash128, value)) => $output.checksum_xxhash128 = Some(value),
             None => {}
         }
     };

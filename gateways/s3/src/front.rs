@@ -44,7 +44,7 @@ use crate::relaxed::join_repeated;
 use crate::response_patch::{ResponsePatch, with_references};
 use crate::traffic::Traffic;
 use crate::verified::Verified;
-use crate::{errors, extra_checksums, settings, staleness, sts};
+use crate::{errors, settings, staleness, sts};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -115,7 +115,6 @@ impl Front {
             || length.saturating_sub(received_bytes) > LINGER_BYTES_MAX
             || self.connection.is_refused();
         ResponsePatch::apply(&mut response);
-        extra_checksums::unpack(&mut response);
         if let Some(page) = page.filter(|_| method != Method::OPTIONS)
             && let Some(headers) = self.cors_headers(&page, method.as_str()).await
         {

@@ -3,7 +3,7 @@
 //! ```text
 //! serve          listener, connections, time limits                     server, stall
 //!   front        what is refused unread, error pages, CORS              front, body, cors
-//!                forms, what the library's answers lack                forms, response_patch, extra_checksums
+//!                forms, what the library's answers lack                forms, response_patch
 //!                the client behind a proxy, MinIO's probes             proxies, health
 //!     s3s        parsing, SigV4, XML                                    (a crate, behind us)
 //!       sts      temporary keys, at `POST /`                            sts, temporary
@@ -42,7 +42,6 @@ mod credentials;
 mod declared;
 mod destinations;
 mod errors;
-mod extra_checksums;
 mod fields;
 mod forms;
 mod front;

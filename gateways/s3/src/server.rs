@@ -175,6 +175,21 @@ struct Listening {
     shared: Arc<Shared>,
 }
 
+fn library_config(config: &Config) -> S3Config {
+    let mut library = S3Config::default();
+    library.xml_max_body_size = config.xml_bytes_max;
+    // The gateway bounds bodies itself, and objects pass through its route too.
+    library.put_object_max_size = None;
+    library.custom_route_max_body_size = None;
+    // An upload without a length is refused, as by S3.
+    library.normalize_content_length = false;
+    // The gateway's checks look at the method and the subresource, so `x-id` must not choose another operation.
+    library.operation_id_routing = false;
+    // The signature binds it in any case.
+    library.unsigned_amz_header_allowlist = vec!["x-amz-date".to_owned()];
+    library
+}
+
 impl Listening {
     fn new(
         files: Arc<dyn VersionedFiles>,
@@ -182,8 +197,7 @@ impl Listening {
         config: Config,
     ) -> Self {
         let admission = Arc::new(Admission::new(&config.admission_limits()));
-        let mut library = S3Config::default();
-        library.xml_max_body_size = config.xml_bytes_max;
+        let library = library_config(&config);
         let random = RandomState::new().hash_one(());
         Self {
             gateway: Gateway::new(

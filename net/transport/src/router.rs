@@ -54,7 +54,7 @@ impl CallHandler {
     pub(crate) fn answered(&self, bytes: usize) {
         let faded = |before: usize| Some(bytes.max(before - before / 8));
         // The closure never refuses.
-        let _ = self.response_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, faded);
+        let _ = self.response_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, faded);
     }
 }
 

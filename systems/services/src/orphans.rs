@@ -37,7 +37,7 @@ struct Probed {
 /// Works for as long as the future is polled.
 pub(crate) async fn run(supervisor: Arc<Supervisor>) {
     let mut nodes = BTreeMap::new();
-    for round in 1_u64.. {
+    for round in 1..u64::MAX {
         tokio::time::sleep(ROUND).await;
         let mut serving = supervisor.all();
         serving.retain(|member| member.has_clients() && member.leads());

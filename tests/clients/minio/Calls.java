@@ -2,7 +2,6 @@
 
 import io.minio.*;
 import io.minio.errors.ErrorResponseException;
-import io.minio.http.Method;
 import io.minio.messages.*;
 import java.io.ByteArrayInputStream;
 import java.net.URI;
@@ -30,7 +29,7 @@ public class Calls {
   }
 
   static void settings() throws Exception {
-    var versioning = new VersioningConfiguration(VersioningConfiguration.Status.ENABLED, null);
+    var versioning = new VersioningConfiguration(VersioningConfiguration.Status.ENABLED, null, null, null);
     s3.setBucketVersioning(SetBucketVersioningArgs.builder().bucket(B).config(versioning).build());
     assert s3.getBucketVersioning(GetBucketVersioningArgs.builder().bucket(B).build()).status() == versioning.status();
     s3.setBucketTags(SetBucketTagsArgs.builder().bucket(B).tags(TAGS).build());
@@ -39,8 +38,8 @@ public class Calls {
     s3.setBucketPolicy(SetBucketPolicyArgs.builder().bucket(B).config(Files.readString(Path.of("policy.json"))).build());
     assert s3.getBucketPolicy(GetBucketPolicyArgs.builder().bucket(B).build()).contains("GetObject");
     s3.deleteBucketPolicy(DeleteBucketPolicyArgs.builder().bucket(B).build());
-    var expiry = new Expiration((ZonedDateTime) null, 7, null);
-    var rules = List.of(new LifecycleRule(Status.ENABLED, null, expiry, new RuleFilter("old/"), "old", null, null, null));
+    var expiry = new LifecycleConfiguration.Expiration((ZonedDateTime) null, 7, null, null);
+    var rules = List.of(new LifecycleConfiguration.Rule(Status.ENABLED, null, expiry, new Filter("old/"), "old", null, null, null));
     s3.setBucketLifecycle(SetBucketLifecycleArgs.builder().bucket(B).config(new LifecycleConfiguration(rules)).build());
     assert s3.getBucketLifecycle(GetBucketLifecycleArgs.builder().bucket(B).build()).rules().size() == 1;
     s3.deleteBucketLifecycle(DeleteBucketLifecycleArgs.builder().bucket(B).build());
@@ -56,10 +55,10 @@ public class Calls {
     assert s3.statObject(StatObjectArgs.builder().bucket(B).object(KEY).build()).userMetadata().equals(TAGS);
     assert s3.getObject(GetObjectArgs.builder().bucket(B).object(KEY).offset(2L).length(1L).build()).read() == 'V';
     var large = new ByteArrayInputStream(new byte[6 << 20]);
-    s3.putObject(PutObjectArgs.builder().bucket(B).object("large").stream(large, -1, 5 << 20).build());
-    var part = ComposeSource.builder().bucket(B).object("large").build();
+    s3.putObject(PutObjectArgs.builder().bucket(B).object("large").stream(large, null, 5L << 20).build());
+    var part = SourceObject.builder().bucket(B).object("large").build();
     s3.composeObject(ComposeObjectArgs.builder().bucket(B).object("joined").sources(List.of(part, part)).build());
-    var source = CopySource.builder().bucket(B).object("joined").build();
+    var source = SourceObject.builder().bucket(B).object("joined").build();
     s3.copyObject(CopyObjectArgs.builder().bucket(B).object("copy").source(source).build());
     s3.downloadObject(DownloadObjectArgs.builder().bucket(B).object("copy").filename("fetched").overwrite(true).build());
     assert Files.size(Path.of("fetched")) == 12 << 20;
@@ -73,22 +72,22 @@ public class Calls {
     s3.setObjectTags(SetObjectTagsArgs.builder().bucket(B).object(KEY).tags(TAGS).build());
     assert s3.getObjectTags(GetObjectTagsArgs.builder().bucket(B).object(KEY).build()).get().equals(TAGS);
     s3.deleteObjectTags(DeleteObjectTagsArgs.builder().bucket(B).object(KEY).build());
-    var link = s3.getPresignedObjectUrl(GetPresignedObjectUrlArgs.builder().bucket(B).object(KEY).method(Method.GET).build());
+    var link = s3.getPresignedObjectUrl(GetPresignedObjectUrlArgs.builder().bucket(B).object(KEY).method(Http.Method.GET).build());
     assert URI.create(link).toURL().openStream().read() == '{';
   }
 
   static void uploads(String endpoint) throws Exception {
     var parts = MinioAsyncClient.builder().endpoint(endpoint).credentials("onefold", "onefold-secret").build();
-    var id = parts.createMultipartUploadAsync(B, null, "parts", null, null).get().result().uploadId();
-    parts.uploadPartAsync(B, null, "parts", new byte[1], 1, id, 1, null, null).get();
-    assert parts.listPartsAsync(B, null, "parts", null, null, id, null, null).get().result().partList().size() == 1;
-    var open = parts.listMultipartUploadsAsync(B, null, null, null, null, null, "parts", null, null, null);
+    var id = parts.createMultipartUpload(CreateMultipartUploadArgs.builder().bucket(B).object("parts").build()).get().result().uploadId();
+    parts.uploadPart(UploadPartArgs.builder().bucket(B).object("parts").uploadId(id).partNumber(1).data(new byte[1], 1).build()).get();
+    assert parts.listParts(ListPartsArgs.builder().bucket(B).object("parts").uploadId(id).build()).get().result().parts().size() == 1;
+    var open = parts.listMultipartUploads(ListMultipartUploadsArgs.builder().bucket(B).prefix("parts").build());
     assert open.get().result().uploads().size() == 1;
-    parts.abortMultipartUploadAsync(B, null, "parts", id, null, null).get();
+    parts.abortMultipartUpload(AbortMultipartUploadArgs.builder().bucket(B).object("parts").uploadId(id).build()).get();
   }
 
   static void locks() throws Exception {
-    var lock = new ObjectLockConfiguration(RetentionMode.GOVERNANCE, new RetentionDurationDays(1));
+    var lock = new ObjectLockConfiguration(RetentionMode.GOVERNANCE, new ObjectLockConfiguration.RetentionDurationDays(1));
     s3.setObjectLockConfiguration(SetObjectLockConfigurationArgs.builder().bucket(B).config(lock).build());
     assert s3.getObjectLockConfiguration(GetObjectLockConfigurationArgs.builder().bucket(B).build()).mode() == lock.mode();
     s3.deleteObjectLockConfiguration(DeleteObjectLockConfigurationArgs.builder().bucket(B).build());
@@ -98,7 +97,7 @@ public class Calls {
     var retention = new Retention(lock.mode(), ZonedDateTime.now().plusDays(1));
     s3.setObjectRetention(SetObjectRetentionArgs.builder().bucket(B).object(KEY).config(retention).build());
     assert s3.getObjectRetention(GetObjectRetentionArgs.builder().bucket(B).object(KEY).build()).mode() == lock.mode();
-    assert s3.statObject(StatObjectArgs.builder().bucket(B).object(KEY).build()).retentionRetainUntilDate() != null;
+    assert s3.statObject(StatObjectArgs.builder().bucket(B).object(KEY).build()).lockRetainUntilDate() != null;
   }
 
   static void removal() throws Exception {
@@ -109,9 +108,9 @@ public class Calls {
     } catch (ErrorResponseException error) {
       assert error.errorResponse().code().equals("NoSuchKey");
     }
-    var all = new ArrayList<DeleteObject>();
+    var all = new ArrayList<DeleteRequest.Object>();
     for (var it : s3.listObjects(ListObjectsArgs.builder().bucket(B).recursive(true).includeVersions(true).build())) {
-      all.add(new DeleteObject(it.get().objectName(), it.get().versionId()));
+      all.add(new DeleteRequest.Object(it.get().objectName(), it.get().versionId()));
     }
     for (var bypass : List.of(false, true)) {
       var kept = new ArrayList<String>();

@@ -1,7 +1,7 @@
 """The calls of MinIO's SDK for Python: calls.py HOST:PORT."""
 
 import sys
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from io import BytesIO
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from minio.versioningconfig import VersioningConfig
 
 s3 = Minio(sys.argv[1], access_key="onefold", secret_key="onefold-secret", secure=False)
 B, KEY, LARGE = "shelf", "a b/ü+1", bytes(range(256)) * 24_000
-tomorrow = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=1)
+tomorrow = datetime.now(UTC).replace(microsecond=0) + timedelta(days=1)
 
 
 def fails(code, call, *arguments, **named):

@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from functools import partial
 from pathlib import Path
-from typing import Optional
 
 from rustdoc import IMPORTS, Crates, Item, Json, Unnameable, Writer, angled
 
@@ -84,7 +83,7 @@ class Generator:
         self.queue = sorted(self.promised, key=self.names.__getitem__)
 
     @staticmethod
-    def by_preference(paths: dict[str, Optional[Item]]) -> list[tuple[str, Optional[Item]]]:
+    def by_preference(paths: dict[str, Item | None]) -> list[tuple[str, Item | None]]:
         """Paths in the crate that defines an item come before those of its re-exports."""
         return sorted(paths.items(), key=lambda it: not (it[1] and it[0].startswith(it[1].crate)))
 
@@ -264,7 +263,7 @@ class Generator:
         return f"{trait[:-1]}, {equal}>" if trait.endswith(">") else f"{trait}<{equal}>"
 
     def call(
-        self, item: Item, path: str, outer: Json, owner: Optional[Json], writer: Writer, name: str
+        self, item: Item, path: str, outer: Json, owner: Json | None, writer: Writer, name: str
     ) -> str:
         """A function with the old signature whose body calls today's."""
         signature, header = item.inner["sig"], item.inner["header"]

@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 Json = dict[str, Any]
 
@@ -81,13 +81,13 @@ class Crates:
     def item(self, crate: str, id: int) -> Item:
         return Item(crate, id, self.json[crate]["index"][str(id)])
 
-    def items(self, crate: str, ids: Iterable[Optional[int]]) -> list[Item]:
+    def items(self, crate: str, ids: Iterable[int | None]) -> list[Item]:
         return [self.item(crate, id) for id in ids if id is not None]
 
     def root(self, crate: str) -> Item:
         return self.item(crate, self.json[crate]["root"])
 
-    def resolve(self, crate: str, id: int) -> Optional[Item]:
+    def resolve(self, crate: str, id: int) -> Item | None:
         """The item behind a reference, unless it is foreign or private."""
         local = self.json[crate]["index"].get(str(id))
         if local is not None and local["crate_id"] == 0:
@@ -111,7 +111,7 @@ class Crates:
         is_in_scope = (is_std and name in IN_SCOPE) or public == "std::result::Result"
         return name if is_in_scope or IMPORTS.get(name) == public else public
 
-    def members(self, module: Item) -> Iterator[tuple[str, Optional[Item]]]:
+    def members(self, module: Item) -> Iterator[tuple[str, Item | None]]:
         """The public names in a module, each with its item if that is ours."""
         for item in self.items(module.crate, module.inner["items"]):
             if item.kind == "use":
@@ -127,9 +127,9 @@ class Crates:
                 if item.kind != "module" or not item.inner["is_stripped"]:
                     yield item.name, item
 
-    def paths(self, roots: dict[str, Item]) -> dict[str, Optional[Item]]:
+    def paths(self, roots: dict[str, Item]) -> dict[str, Item | None]:
         """Every public path below these modules, the shortest first."""
-        found: dict[str, Optional[Item]] = {}
+        found: dict[str, Item | None] = {}
         modules, seen = deque(roots.items()), set(roots.values())
         while modules:
             prefix, module = modules.popleft()
@@ -151,11 +151,11 @@ class Writer:
     # What `Self` and other parameters are written as.
     replaced: dict[str, str] = field(default_factory=dict)
     # What a lifetime that was left out is written as.
-    elided: Optional[str] = None
+    elided: str | None = None
     # Our items that were written so far.
     mentioned: list[Item] = field(default_factory=list)
 
-    def lifetime(self, name: Optional[str]) -> str:
+    def lifetime(self, name: str | None) -> str:
         if name in (None, "'_"):
             return self.elided or name or ""
         return self.replaced.get(str(name), str(name))
@@ -169,7 +169,7 @@ class Writer:
         self.mentioned.append(item)
         return self.names[item] + self.arguments(path["args"])
 
-    def arguments(self, arguments: Optional[Json]) -> str:
+    def arguments(self, arguments: Json | None) -> str:
         if not arguments:
             return ""
         if "parenthesized" in arguments:
@@ -188,7 +188,7 @@ class Writer:
             return self.lifetime(argument["lifetime"])
         return self.type(argument["type"]) if "type" in argument else str(argument["const"]["expr"])
 
-    def call(self, inputs: list[Json], output: Optional[Json]) -> str:
+    def call(self, inputs: list[Json], output: Json | None) -> str:
         """The `(A) -> B` of a closure or a function pointer, which has elision of its own."""
         outer, self.elided = self.elided, None
         written = f"({', '.join(map(self.type, inputs))})"

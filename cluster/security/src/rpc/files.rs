@@ -119,7 +119,7 @@ fn ends_of(request: &Request) -> Option<(&FilePath, &FilePath)> {
     | Snapshot { from, to }
     | Replace { from, to } = request
     {
-        return Some((from, to)).filter(|_| from != to);
+        return (from != to).then_some((from, to));
     }
     None
 }

@@ -182,7 +182,7 @@ impl Checker<'_> {
 
     /// Whether rows that nobody uses have yet to be removed.
     fn has_leftovers(&self) -> bool {
-        [b'X', b'Z'].iter().any(|tag| self.rows(*tag).next().is_some())
+        b"XZ".iter().any(|tag| self.rows(*tag).next().is_some())
             || Query(self.table).has_discarded().expect(READABLE)
     }
 
@@ -269,7 +269,7 @@ impl Checker<'_> {
         assert!(pins.is_empty(), "chunks without records are pinned: {pins:?}");
         self.check_classes(classes);
         check_digests(self.table).expect(READABLE);
-        let counts = [b'G', b'R', b'O', b'W', b'H'].map(|tag| self.keys_of(tag).len());
+        let counts = b"GROWH".map(|tag| self.keys_of(tag).len());
         assert_eq!(
             counts,
             [garbage, replicas, open, under_replicated, sparse],

@@ -246,7 +246,7 @@ impl<'a> Change<'a> {
 
     fn dispatch(&mut self, operation: Command) -> Applied<Reply> {
         match operation {
-            enveloped!(_) => {
+            enveloped!(_inner) => {
                 unreachable!("an envelope is opened before its operation is carried out")
             }
             Command::CreateBucket { bucket } => self.create_bucket(&bucket),

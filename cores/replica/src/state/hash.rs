@@ -72,8 +72,9 @@ impl StateHash {
         let place = [self.0, index.get(), term.get(), kind as u64];
         let effect = [time.get(), members, machine, host];
         let mut block = [0; 8 * 8];
-        for (bytes, word) in block.chunks_exact_mut(8).zip(place.into_iter().chain(effect)) {
-            bytes.copy_from_slice(&word.to_le_bytes());
+        let (words, _) = block.as_chunks_mut();
+        for (bytes, word) in words.iter_mut().zip(place.into_iter().chain(effect)) {
+            *bytes = word.to_le_bytes();
         }
         Self(xxh3_64(&block))
     }

@@ -72,7 +72,7 @@ fn the_java_client_connects_over_tls() {
         .args([
             "-q",
             "-B",
-            "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath",
+            "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath",
         ])
         .arg(format!("-Dmdep.outputFile={}", paths.display()));
     if prepared("Maven and its repository", maven.current_dir(&scripts)) {

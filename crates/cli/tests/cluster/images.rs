@@ -129,8 +129,7 @@ impl Source for Breaking<'_> {
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
-        match self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
-        {
+        match self.1.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)) {
             Ok(_) => self.0.blob(blob).await,
             Err(_) => Err(ImageError::Source("broken".to_owned())),
         }

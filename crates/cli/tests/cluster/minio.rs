@@ -42,7 +42,7 @@ fn the_sdk_for_javascript() {
 #[test]
 #[ignore = "slow: fetches Maven's plugins and the SDK"]
 fn the_sdk_for_java() {
-    let fetch = "mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath -Dmdep.outputFile=paths";
+    let fetch = "mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath -Dmdep.outputFile=paths";
     drive("MinIO's SDK for Java", fetch, "java -ea -cp \"$(<paths)\" Calls.java");
 }
 

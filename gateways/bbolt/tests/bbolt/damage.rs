@@ -39,9 +39,9 @@ impl File {
             "first-leaf" => 2,
             number => return Some(number.parse().unwrap()),
         };
-        let mut pages = self.0.chunks_exact(PAGE).enumerate();
+        let mut pages = self.0.as_chunks::<PAGE>().0.iter().enumerate();
         let is_head = |at: usize, page: &[u8]| page[..8] == (at as u64).to_le_bytes();
-        let found = pages.find(|(at, page)| page[8] == flags && is_head(*at, page))?;
+        let found = pages.find(|(at, page)| page[8] == flags && is_head(*at, *page))?;
         Some(found.0)
     }
 
@@ -87,7 +87,7 @@ impl File {
 
 /// Corrects the checksums of both meta pages.
 fn repair(file: &mut [u8]) {
-    for meta in file.chunks_exact_mut(PAGE).take(2) {
+    for meta in file.as_chunks_mut::<PAGE>().0.iter_mut().take(2) {
         let hash = meta[16..72].iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
         });

@@ -111,7 +111,7 @@ impl ClusterView for TestView {
 
     fn leader(&self) -> Option<u64> {
         let one_less = |looks: u32| looks.checked_sub(1);
-        if self.hidden_looks.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok() {
+        if self.hidden_looks.try_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok() {
             return None;
         }
         (!self.has_no_leader.load(Ordering::SeqCst)).then_some(MEMBER)

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use fuser::{FileHandle, INodeNo, ReplyAttr, ReplyStatfs, Request, TimeOrNow};
+use fuser::{FileHandle, INodeNo, ReplyAttr, ReplyStatfs, Request, SetAttr, TimeOrNow};
 use onefold_files::mount::{Ino, Update};
 use onefold_mount_core::{Error, HandleId, Host, NAME_BYTES_MAX};
 
@@ -13,17 +13,6 @@ use crate::convert::{file_attr, nanos, shown_for, times};
 const BLOCK_BYTES: u64 = 4096;
 const UNBOUNDED_BYTES: u64 = 1 << 50;
 const UNBOUNDED_FILES: u64 = 1 << 32;
-
-/// What a request to set attributes names.
-pub(super) struct Change {
-    pub(super) permissions: Option<u32>,
-    pub(super) uid: Option<u32>,
-    pub(super) gid: Option<u32>,
-    pub(super) size: Option<u64>,
-    pub(super) atime: Option<TimeOrNow>,
-    pub(super) mtime: Option<TimeOrNow>,
-    pub(super) handle: Option<FileHandle>,
-}
 
 impl Calls {
     pub(super) fn get_attributes(&self, request: &Request, ino: INodeNo, reply: ReplyAttr) {
@@ -42,19 +31,20 @@ impl Calls {
         &self,
         request: &Request,
         ino: INodeNo,
-        change: Change,
+        change: SetAttr,
+        handle: Option<FileHandle>,
         reply: ReplyAttr,
     ) {
         self.mount.host().readers().note(Ino(ino.0), request.pid());
         if self.mount.host().resized_by(request.pid()).is_some() {
             return self.serve_refresh(request, ino, reply);
         }
-        let Change { permissions, uid, gid, size, atime, mtime, handle } = change;
+        let SetAttr { mode, uid, gid, size, atime, mtime, .. } = change;
         let times = times([atime, mtime], size.is_some());
         let now = SystemTime::now();
         let time = |time| nanos(if let TimeOrNow::SpecificTime(time) = time { time } else { now });
         let update = Update {
-            permissions,
+            permissions: mode.map(|mode| mode.bits().into()),
             uid,
             gid,
             atime: atime.map(time),

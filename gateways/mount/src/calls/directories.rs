@@ -73,7 +73,7 @@ impl Calls {
             let take = |name: &[u8], attr: Attr, next| {
                 let (name, file) = (OsStr::from_bytes(name), file_attr(&attr, &owners));
                 let is_full = reply.with(|reply| {
-                    reply.add(file.ino, next, name, &shown_for(&attr, &owners), &file, GENERATION)
+                    reply.add(next, name, &shown_for(&attr, &owners), &file, GENERATION)
                 });
                 is_full == Some(false)
             };

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fuser::{Generation, INodeNo, Owner, ReplyEmpty, ReplyEntry, Request};
+use fuser::{Generation, INodeNo, LockType, Owner, ReplyEmpty, ReplyEntry, Request};
 use onefold_files::mount::{Ino, Posix, Refusal};
 use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, right};
 
@@ -55,7 +55,8 @@ impl Calls {
 
     /// The owner of what a request makes.
     pub(crate) fn creator(&self, request: &Request, caller: Owner) -> Owner {
-        self.access(request).squashed.map_or(caller, |User { uid, gid }| Owner { uid, gid })
+        let Some(User { uid, gid }) = self.access(request).squashed else { return caller };
+        Owner { uid, gid, supplementary_gid: None }
     }
 
     /// How owners and modes are shown to the caller.
@@ -186,14 +187,14 @@ impl Calls {
         request: &Request,
         ino: INodeNo,
         lock: OwnedLock,
-        kind: i32,
+        kind: LockType,
         waits: bool,
         reply: ReplyEmpty,
     ) {
         let id = request.request_id().0;
         let requests = self.requests.clone();
         self.requests.start(request, ino, CallKind::Lock, reply, |mount, reply| async move {
-            if kind == libc::F_UNLCK {
+            if kind == LockType::Unlock {
                 mount.unlock(lock).await?;
                 return reply.send(ReplyEmpty::ok);
             }

@@ -26,6 +26,8 @@ impl Calls {
             | InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP;
         let lacking = |flags| io::Error::other(format!("the kernel's FUSE lacks {flags:?}"));
         config.add_capabilities(needed | welcome & config.capabilities()).map_err(lacking)?;
+        // The pieces of a large append would else arrive in any order.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         config.set_max_write(WRITE_BYTES_MAX).expect("it is within fuser's bounds");
         config.set_max_background(BACKGROUND_MAX).expect("it is not zero");
         Ok(())

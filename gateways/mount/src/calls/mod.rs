@@ -12,23 +12,22 @@ mod xattrs;
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
-use std::time::SystemTime;
 
 use bytes::Bytes;
 use fuser::{
-    BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, Filesystem, INodeNo, KernelConfig,
-    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs,
-    ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
+    CopyFileRangeFlags, Errno, FallocateFlags, FileHandle, FileType, Filesystem, INodeNo,
+    KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCopyFileRange, ReplyCreate, ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry,
+    ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, RequestId,
+    SecurityContext, SetAttr, Whence, WriteFlags, XattrFlags,
 };
 use onefold_files::mount::{Ino, Posix, mode};
 use onefold_mount_core::{HandleId, Position, right};
 
-use self::attributes::Change;
 pub(crate) use self::dispatch::Calls;
 use self::handles::Creation;
 use self::reads::Read;
-use crate::convert::{caller, owned, owned_lock, posix};
+use crate::convert::{caller, mode_of, owned, owned_lock, posix};
 use crate::requests::CallKind;
 use crate::writes::Write;
 
@@ -58,23 +57,12 @@ impl Filesystem for Calls {
         &self,
         request: &Request,
         ino: INodeNo,
-        permissions: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        change: SetAttr,
         handle: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         _: bool,
         reply: ReplyAttr,
     ) {
-        let change = Change { permissions, uid, gid, size, atime, mtime, handle };
-        self.set_attributes(request, ino, change, reply);
+        self.set_attributes(request, ino, change, handle, reply);
     }
 
     fn readlink(&self, request: &Request, ino: INodeNo, reply: ReplyData) {
@@ -89,12 +77,15 @@ impl Filesystem for Calls {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        permissions: Mode,
+        _: Mode,
         rdev: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
+        let mode = mode_of(kind, permissions);
         let posix = Posix { rdev, ..posix(mode, self.creator(request, owner)) };
         self.make(request, (parent, name), posix, Bytes::new(), reply);
     }
@@ -104,12 +95,13 @@ impl Filesystem for Calls {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        permissions: u32,
-        _: u32,
+        permissions: Mode,
+        _: Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let posix = posix(mode::DIRECTORY | permissions, self.creator(request, owner));
+        let posix = posix(mode_of(FileType::Directory, permissions), self.creator(request, owner));
         self.make(request, (parent, name), posix, Bytes::new(), reply);
     }
 
@@ -120,6 +112,7 @@ impl Filesystem for Calls {
         name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let posix = posix(mode::SYMLINK | 0o777, self.creator(request, owner));
@@ -201,15 +194,20 @@ impl Filesystem for Calls {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        flags: i32,
+        permissions: Mode,
+        _: Mode,
+        flags: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let creation =
-            Creation { name: owned(name), mode, flags, owner: self.creator(request, owner) };
+        let creation = Creation {
+            name: owned(name),
+            mode: mode_of(FileType::RegularFile, permissions),
+            flags: flags.0,
+            owner: self.creator(request, owner),
+        };
         self.create_file(request, parent, creation, reply);
     }
 
@@ -234,8 +232,8 @@ impl Filesystem for Calls {
         request: &Request,
         ino: INodeNo,
         handle: FileHandle,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
         self.seek(request, ino, HandleId(handle.0), offset, whence, reply);
@@ -280,7 +278,7 @@ impl Filesystem for Calls {
         target_offset: u64,
         length: u64,
         _: CopyFileRangeFlags,
-        reply: ReplyWrite,
+        reply: ReplyCopyFileRange,
     ) {
         let from = Position { handle: HandleId(source.0), offset: source_offset };
         let to = Position { handle: HandleId(target.0), offset: target_offset };
@@ -297,11 +295,12 @@ impl Filesystem for Calls {
         handle: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let is_hole = mode == libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
-        if mode != 0 && !is_hole {
+        let is_hole =
+            mode == FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
+        if !mode.is_empty() && !is_hole {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let range = offset..offset.saturating_add(length);
@@ -393,11 +392,12 @@ impl Filesystem for Calls {
         ino: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
-        self.set_xattr(request, ino, name, value, flags, reply);
+        self.set_xattr(request, ino, name, value, flags.bits(), reply);
     }
 
     fn removexattr(&self, request: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -427,17 +427,16 @@ impl Filesystem for Calls {
         owner: LockOwner,
         start: u64,
         last: u64,
-        kind: i32,
-        pid: u32,
+        kind: LockType,
         reply: ReplyLock,
     ) {
         self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let Some((lock, pid)) =
-                mount.test_lock(owned_lock(handle, owner, Some((start, last)), kind, pid)).await?
+                mount.test_lock(owned_lock(handle, owner, Some((start, last)), kind, 0)).await?
             else {
-                return reply.send(|reply| reply.locked(start, last, libc::F_UNLCK, 0));
+                return reply.send(|reply| reply.locked(start, last, LockType::Unlock, 0));
             };
-            let kind = if lock.is_exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
+            let kind = if lock.is_exclusive { LockType::Write } else { LockType::Read };
             reply.send(|reply| reply.locked(lock.start, lock.last, kind, pid))
         });
     }
@@ -450,7 +449,7 @@ impl Filesystem for Calls {
         owner: LockOwner,
         start: u64,
         last: u64,
-        kind: i32,
+        kind: LockType,
         pid: u32,
         waits: bool,
         reply: ReplyEmpty,
@@ -465,7 +464,7 @@ impl Filesystem for Calls {
         ino: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
-        kind: i32,
+        kind: LockType,
         pid: u32,
         waits: bool,
         reply: ReplyEmpty,

@@ -1,6 +1,6 @@
 //! Reads into the kernel's pages, and past them.
 
-use fuser::{Errno, INodeNo, ReplyData, ReplyLseek, Request};
+use fuser::{Errno, INodeNo, ReplyData, ReplyLseek, Request, Whence};
 use onefold_files::mount::Ino;
 use onefold_mount_core::{HandleId, Sought};
 
@@ -22,16 +22,15 @@ impl Calls {
         request: &Request,
         ino: INodeNo,
         handle: HandleId,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
-        let Ok(offset) = u64::try_from(offset) else { return reply.error(Errno::ENXIO) };
-        let sought = if whence == libc::SEEK_DATA { Sought::Data } else { Sought::Hole };
+        let sought = if whence == Whence::Data { Sought::Data } else { Sought::Hole };
         self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let found = mount.seek(handle, offset, sought).await?;
             reply.send(|reply| match found {
-                Some(offset) => reply.offset(offset.cast_signed()),
+                Some(offset) => reply.offset(offset),
                 None => reply.error(Errno::ENXIO),
             })
         });

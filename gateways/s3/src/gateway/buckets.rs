@@ -12,7 +12,6 @@ use crate::access::Rights;
 use crate::acl::{ToOwner, owner_of};
 use crate::convert::{cursor, timestamp, token};
 use crate::errors::from_files;
-use crate::relaxed::BucketTags;
 
 /// Most buckets in one answer.
 const PAGE_BUCKETS_MAX: i32 = 10_000;
@@ -50,6 +49,7 @@ pub(super) async fn list_buckets(
     buckets.truncate(limit);
     let next = buckets.last().filter(|_| is_truncated).map(|bucket| token(&bucket.name));
     let buckets = buckets.into_iter().map(|bucket| Bucket {
+        bucket_arn: None,
         bucket_region: Some(REGION.to_owned()),
         creation_date: Some(timestamp(bucket.created)),
         name: Some(bucket.name),
@@ -70,8 +70,8 @@ pub(super) async fn create_bucket(
     let (bucket, with_lock) = (input.bucket, input.object_lock_enabled_for_bucket);
     let with_lock = with_lock.unwrap_or_default();
     let mut settings = gateway.ownership_settings(&extensions, &headers).await?;
-    if let Some(BucketTags(tags)) = extensions.get() {
-        settings.push((Setting::Tagging, bucket_tags(tags.clone())?));
+    if let Some(tags) = input.create_bucket_configuration.and_then(|it| it.tags) {
+        settings.push((Setting::Tagging, bucket_tags(tags)?));
     }
     match gateway.files.create_bucket_with(&bucket, settings).await {
         Ok(()) => {}
@@ -89,7 +89,10 @@ pub(super) async fn create_bucket(
     if with_lock {
         gateway.enable_lock(&bucket).await?;
     }
-    Ok(S3Response::new(CreateBucketOutput { location: Some(format!("/{bucket}")) }))
+    Ok(S3Response::new(CreateBucketOutput {
+        bucket_arn: None,
+        location: Some(format!("/{bucket}")),
+    }))
 }
 
 pub(super) async fn delete_bucket(

@@ -260,8 +260,8 @@ pub(super) async fn put_bucket_encryption(
     let [
         ServerSideEncryptionRule {
             apply_server_side_encryption_by_default: Some(default),
+            blocked_encryption_types,
             bucket_key_enabled,
-            ..
         },
     ] = &input.server_side_encryption_configuration.rules[..]
     else {
@@ -270,6 +270,10 @@ pub(super) async fn put_bucket_encryption(
             "give one rule, with ApplyServerSideEncryptionByDefault"
         ));
     };
+    let blocked = blocked_encryption_types.as_ref().and_then(|it| it.encryption_type.as_deref());
+    if blocked.unwrap_or_default().iter().any(|kind| kind.as_str() != EncryptionType::NONE) {
+        return Err(not_implemented("blocking a type of encryption"));
+    }
     check_algorithm(default.sse_algorithm.as_str())?;
     let key_id = default.kms_master_key_id.as_deref().filter(|id| !id.is_empty());
     let value = if default.sse_algorithm.as_str() == KMS {
@@ -302,6 +306,7 @@ pub(super) async fn get_bucket_encryption(
     };
     let rules = vec![ServerSideEncryptionRule {
         apply_server_side_encryption_by_default: Some(default),
+        blocked_encryption_types: None,
         bucket_key_enabled: Some(has_bucket_key),
     }];
     Ok(S3Response::new(GetBucketEncryptionOutput {

@@ -14,6 +14,7 @@ use super::lock::RequestedLock;
 use super::{Gateway, upload_id};
 use crate::access::Rights;
 use crate::acl::ToOwner;
+use crate::attributes;
 use crate::checksums::{Algorithm, Announced, ChecksumKind, bad_digest, combine};
 use crate::conditions::write_condition;
 use crate::convert::{
@@ -26,7 +27,6 @@ use crate::fields::{self, UploadChecksum};
 use crate::parts::{PartChecksums, PartSizes};
 use crate::response_patch::ResponsePatch;
 use crate::version_ids::version_id;
-use crate::{attributes, extra_checksums};
 
 /// Most bytes of the header with an object's checksum.
 const CHECKSUM_BYTES_MAX: usize = 100;
@@ -263,14 +263,17 @@ fn has_checksums(named: &CompletedPart, part: &PartInfo) -> bool {
         (Algorithm::Crc32c, named.checksum_crc32c.as_deref()),
         (Algorithm::Crc64Nvme, named.checksum_crc64nvme.as_deref()),
         (Algorithm::Sha1, named.checksum_sha1.as_deref()),
+        (Algorithm::Sha256, named.checksum_sha256.as_deref()),
+        (Algorithm::Sha512, named.checksum_sha512.as_deref()),
+        (Algorithm::Md5, named.checksum_md5.as_deref()),
+        (Algorithm::XxHash64, named.checksum_xxhash64.as_deref()),
+        (Algorithm::XxHash3, named.checksum_xxhash3.as_deref()),
+        (Algorithm::XxHash128, named.checksum_xxhash128.as_deref()),
     ];
-    let given = given.into_iter().filter_map(|(algorithm, given)| Some((algorithm, given?)));
-    given.chain(named.checksum_sha256.as_deref().map(extra_checksums::read)).all(
-        |(algorithm, given)| {
-            let kept = fields::checksum_by(algorithm, part);
-            kept.is_none_or(|kept| kept == given)
-        },
-    )
+    let mut given = given.into_iter().filter_map(|(algorithm, given)| Some((algorithm, given?)));
+    given.all(|(algorithm, given)| {
+        fields::checksum_by(algorithm, part).is_none_or(|kept| kept == given)
+    })
 }
 
 fn check_type(given: Option<&ChecksumType>, wanted: Option<&UploadChecksum>) -> S3Result<()> {

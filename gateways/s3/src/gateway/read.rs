@@ -135,7 +135,7 @@ pub(super) async fn head_object(
     output.content_language = input.response_content_language.or(output.content_language);
     output.content_type = input.response_content_type.or(output.content_type);
     let expires = if input.response_expires.is_none() { expires(info) } else { None };
-    output.expires = input.response_expires;
+    output.expires = input.response_expires.as_ref().and_then(http_date_text);
     let is_part = output.content_range.is_some();
     let status = if is_part { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
     let mut response = ResponsePatch::Status(status).of(output);
@@ -143,6 +143,12 @@ pub(super) async fn head_object(
     let tags = tagging::count(info).map(HeaderValue::from);
     response.headers.extend(tags.map(|tags| (TAG_COUNT, tags)));
     Ok(with_encryption_headers(response, &info.attributes, &request.headers))
+}
+
+fn http_date_text(time: &Timestamp) -> Option<String> {
+    let mut text = Vec::new();
+    time.format(TimestampFormat::HttpDate, &mut text).ok()?;
+    String::from_utf8(text).ok()
 }
 
 /// When an object expires, as whoever stored it said it. Not everything that is said there is a date.

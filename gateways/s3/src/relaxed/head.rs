@@ -113,7 +113,7 @@ fn is_unset(name: &str, value: &str) -> bool {
 }
 
 /// The headers of a request that `s3s` has no type for: senseless ranges and dates, lists of
-/// entity tags, whatever else than a date says when an object expires, and names of files beyond ASCII.
+/// entity tags, and text beyond ASCII, as in the names of files.
 fn unreadable(method: &Method, headers: &HeaderMap) -> Vec<HeaderName> {
     let is_date = |text: &str| Timestamp::parse(TimestampFormat::HttpDate, text).is_ok();
     let mut names = match *method {
@@ -128,7 +128,9 @@ fn unreadable(method: &Method, headers: &HeaderMap) -> Vec<HeaderName> {
         !match *name {
             RANGE => Range::parse(text).is_ok(),
             IF_MATCH | IF_NONE_MATCH => ETagCondition::parse_http_header(text.as_bytes()).is_ok(),
-            CACHE_CONTROL | CONTENT_DISPOSITION | CONTENT_LANGUAGE => value.to_str().is_ok(),
+            EXPIRES | CACHE_CONTROL | CONTENT_DISPOSITION | CONTENT_LANGUAGE => {
+                value.to_str().is_ok()
+            }
             _ => is_date(text),
         }
     });
@@ -165,7 +167,7 @@ mod tests {
         assert!(ignored("HEAD", "if-modified-since", "yesterday"));
         assert!(!ignored("HEAD", "if-modified-since", "Wed, 21 Oct 2015 07:28:00 GMT"));
         assert!(!ignored("PUT", "range", "x"));
-        assert!(ignored("PUT", "expires", "0"));
+        assert!(!ignored("PUT", "expires", "0"));
     }
 
     #[test]

@@ -11,7 +11,6 @@ use async_trait::async_trait;
 use hyper::header::{CONTENT_LENGTH, HeaderMap, HeaderValue};
 use hyper::http::Extensions;
 use hyper::{Method, Request, Uri};
-use s3s::dto::Tag;
 use s3s::route::S3Route;
 use s3s::service::S3Service;
 use s3s::{Body, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError, s3_error};
@@ -27,10 +26,6 @@ pub(crate) use head::join_repeated;
 
 /// Parsing a longer document is heavy work.
 const LIGHT_DOCUMENT_BYTES_MAX: usize = 16 << 10;
-
-/// Among a request's extensions: tags of the bucket that it makes.
-#[derive(Clone, Debug)]
-pub(crate) struct BucketTags(pub(crate) Vec<Tag>);
 
 /// The route, for one connection.
 pub(crate) struct Relaxed {
@@ -73,10 +68,7 @@ impl S3Route for Relaxed {
             if document.len() > LIGHT_DOCUMENT_BYTES_MAX {
                 ticket.begin(Work::Heavy).await;
             }
-            let (document, tags) = document::relax(document)?;
-            if let Some(tags) = tags {
-                extensions.insert(BucketTags(tags));
-            }
+            let document = document::relax(document)?;
             headers.insert(CONTENT_LENGTH, HeaderValue::from(document.len()));
             body = Body::from(document);
         }

@@ -26,7 +26,7 @@ fn record(plain: Plain) -> Record<'static> {
     let entry = EntryRecord { term, index, kind, payload };
     match kind % 6 {
         0 => {
-            let vote = Some(NodeId(first)).filter(|_| first % 2 == 0);
+            let vote = (first % 2 == 0).then_some(NodeId(first));
             Record::HardState { group, state: HardState { term, vote, commit: index } }
         }
         1 => Record::CarriedEntry { group, entry },

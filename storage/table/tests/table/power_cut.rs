@@ -37,7 +37,7 @@ fn writes(flush: u64) -> [(Bytes, Bytes); 3] {
 fn write(folder: &Path) {
     let acknowledged = fs::File::options().write(true).open(folder.join("acknowledged")).unwrap();
     let table = FjallTable::open(&folder.join("live/table"), TableOptions::default()).unwrap();
-    for flush in 1.. {
+    for flush in 1..u64::MAX {
         let mut batch = Batch::default();
         writes(flush).into_iter().for_each(|(key, value)| batch.put(key, value));
         table.write(batch).unwrap();

@@ -139,7 +139,7 @@ fn poll(mut call: Call<'_>, from: i32, to: i32, count: i32, found: i32) -> wasmt
         };
         let now = context.host.time_ms().saturating_mul(NS_PER_MS);
         let (mut events, mut shortest) = (Vec::new(), u64::MAX);
-        for subscription in subscriptions.chunks_exact(SUBSCRIPTION_BYTES) {
+        for subscription in subscriptions.as_chunks::<SUBSCRIPTION_BYTES>().0 {
             let kind = subscription[8];
             if kind == 0 {
                 let (timeout, is_absolute) = (word(subscription, 24), subscription[40] & 1 == 1);

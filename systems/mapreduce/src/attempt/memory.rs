@@ -69,7 +69,7 @@ impl Grant {
             (is_certain || all <= self.pool.bytes_max).then_some(all)
         };
         let is_granted =
-            self.pool.granted.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change).is_ok();
+            self.pool.granted.try_update(Ordering::Relaxed, Ordering::Relaxed, change).is_ok();
         if is_granted {
             self.bytes = bytes;
         }

@@ -276,7 +276,7 @@ impl Fetch {
         let mut grant = MemoryPool::of_node().grant(0);
         grant.resize(length).then_some(())?;
         let take = |left: usize| left.checked_sub(length);
-        self.memory.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok().map(|_| grant)
+        self.memory.try_update(Ordering::Relaxed, Ordering::Relaxed, take).ok().map(|_| grant)
     }
 
     async fn piece(&self, request: FetchRequest) -> Result<(FetchResponse, Bytes), TaskError> {

@@ -11,8 +11,9 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from wit_world import exports
-from wit_world.imports.types import IncomingRequest, ResponseOutparam
+from wit.exports.onefold import service_v1
+from wit.exports.wasi import http_v0_2
+from wit.imports.wasi.http_v0_2.types import IncomingRequest, ResponseOutparam
 
 from . import asgi, library, threads, wsgi
 from .exchange import Exchange
@@ -54,7 +55,8 @@ def flush_log() -> None:
     sys.stderr.flush()
 
 
-class Startup(exports.Startup):
+@service_v1.startup.guest
+class Startup(service_v1.Startup):
     def start(self) -> None:
         global serve
         try:
@@ -66,7 +68,8 @@ class Startup(exports.Startup):
         flush_log()
 
 
-class IncomingHandler(exports.IncomingHandler):
+@http_v0_2.incoming_handler.guest
+class IncomingHandler(http_v0_2.IncomingHandler):
     def handle(self, request: IncomingRequest, response_out: ResponseOutparam) -> None:
         with request, Exchange(request, response_out) as exchange:
             serve(exchange)

@@ -7,7 +7,7 @@ back. So the node is told which of them runs, and says afterwards which has fail
 import asyncio
 from typing import Any
 
-from wit_world.imports import host
+from wit.imports.onefold.service_v1 import host
 
 run_plainly = asyncio.Handle._run
 

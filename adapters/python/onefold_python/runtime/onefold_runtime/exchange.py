@@ -8,8 +8,8 @@ from types import TracebackType
 from typing import Self
 
 from componentize_py_types import Err, Ok
-from wit_world.imports import types as http
-from wit_world.imports.streams import InputStream, OutputStream, StreamError_Closed
+from wit.imports.wasi.http_v0_2 import types as http
+from wit.imports.wasi.io_v0_2.streams import InputStream, OutputStream, StreamError_Closed
 
 from .waiting import raise_if_stopped
 

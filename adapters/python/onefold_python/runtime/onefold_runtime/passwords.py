@@ -4,7 +4,7 @@ import hashlib
 from collections.abc import Buffer
 
 from componentize_py_types import Err
-from wit_world.imports import host
+from wit.imports.onefold.service_v1 import host
 
 
 def pbkdf2_hmac(

@@ -6,7 +6,7 @@ wait of an application passes through here, and the interpreter can unwind in go
 
 import time
 
-from wit_world.imports.host import State, request_state
+from wit.imports.onefold.service_v1.host import State, request_state
 
 # How long a stop, or a client that has left, can go unnoticed.
 SLICE_SECONDS = 1.0

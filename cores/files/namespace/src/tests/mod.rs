@@ -314,7 +314,7 @@ fn what_was_removed_from_a_bucket_goes_with_it() {
     assert_eq!(store.keys_of(b'Y').len(), 3);
     store.run(Command::DeleteBucket { bucket: "bucket".to_owned() }).unwrap();
     while store.run(purge.clone()) == Ok(Reply::Progress { more: true }) {}
-    assert_eq!([b'T', b'Y', b'Z'].map(|tag| store.keys_of(tag).len()), [0; 3]);
+    assert_eq!(b"TYZ".map(|tag| store.keys_of(tag).len()), [0; 3]);
     assert_eq!(store.chunk(chunk).unwrap().references, 0);
     store.check();
 }

@@ -82,7 +82,7 @@ fn a_chunk_has_the_safest_claim_of_the_groups_that_refer_to_it() {
     store.run(GroupCommand::Unpin { group, pins: vec![(chunk, u64::MAX)] }.into()).unwrap();
     assert_eq!(text(store.query().layout(chunk).unwrap().unwrap().wanted), "2+1");
     assert_eq!(store.claim(ROOT, chunk, "copies"), "copies");
-    assert!([b'c', b'k', b'n'].iter().all(|tag| store.keys_of(*tag).is_empty()));
+    assert!(b"ckn".iter().all(|tag| store.keys_of(*tag).is_empty()));
 }
 
 #[test]

@@ -218,7 +218,7 @@ fn large_values_stay_where_they_are_when_their_keys_are_deleted() {
     assert_eq!(store.delete(DeleteRangeRequest::prefix("k")).unwrap().deleted, 6);
     let round = store.heard.lock().unwrap().pop().unwrap();
     assert!(!round.revisions[0].is_whole, "the memory of watchers has not all of these values");
-    let moved: usize = [b'c', b'o', b'h'].map(|kind| store.bytes(kind)).iter().sum();
+    let moved: usize = b"coh".map(|kind| store.bytes(kind)).iter().sum();
     assert!(moved < 2000, "{moved} bytes of records beside the values");
     // History has them.
     let events = store.history(KeySpan::From("k".into()), full + 1, usize::MAX).unwrap().events;

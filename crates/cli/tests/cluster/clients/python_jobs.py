@@ -8,7 +8,7 @@ import subprocess
 import sys
 import textwrap
 import unittest
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import Path
 from time import sleep
@@ -31,7 +31,7 @@ AWKWARD = pa.table(
         "large": pa.array([2**64 - 1, 0, None], pa.uint64()),
         "price": pa.array([Decimal("-1.50"), Decimal("9" * 30), None], pa.decimal128(38, 2)),
         "day": [date(1, 1, 1), date(2026, 2, 3), None],
-        "at": [datetime(1969, 1, 2, 3, 4, 5, 6, timezone.utc), None, None],
+        "at": [datetime(1969, 1, 2, 3, 4, 5, 6, UTC), None, None],
         "clock": [time(1, 2, 3, 4), None, None],
         "raw": [b"\xff\0", b"", None],
         "flag": [True, False, None],
@@ -193,7 +193,7 @@ class Quick(Case):
             pa.array([[("a", 0.1)]], pa.map_(pa.string(), pa.float32())),
             pa.array(['{"a":1}'], pa.json_()),
             [Decimal("1.50")],
-            [datetime(2026, 1, 2, tzinfo=timezone.utc)],
+            [datetime(2026, 1, 2, tzinfo=UTC)],
             [{"city": "Oslo"}],
             [2],
         ]

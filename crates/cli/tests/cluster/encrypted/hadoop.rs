@@ -71,7 +71,7 @@ fn the_examples_of_mrjob_give_what_its_local_runner_gives() {
     }
     site.must(&format!(
         r#"{AS_ANN} export PYTHONPATH={root}/target/mrjob; examples=$PYTHONPATH/mrjob/examples
-           run() {{ python3 $examples/mr_$1.py --no-conf "${{@:2}}" | tidy | sort; }}
+           run() {{ /usr/bin/python3 $examples/mr_$1.py --no-conf "${{@:2}}" | tidy | sort; }}
            tidy() {{ sed 's/\t$//'; }}
            same() {{
                run "$@" -r local >theirs; [ -s theirs ]

@@ -24,8 +24,8 @@ pub(super) fn poll(system: &mut System, call: &mut Call<'_>) -> Returned {
     let began_ns = system.handles.poll_began_ns.take().unwrap_or_else(|| system.now_ns());
     let mut awaited = Vec::new();
     let mut events = Vec::new();
-    for subscription in call.at(0, count * SUBSCRIPTION_BYTES)?.chunks_exact_mut(SUBSCRIPTION_BYTES)
-    {
+    let subscriptions = call.at(0, count * SUBSCRIPTION_BYTES)?;
+    for subscription in subscriptions.as_chunks_mut::<SUBSCRIPTION_BYTES>().0 {
         let mut event = [0; EVENT_BYTES];
         event[..8].copy_from_slice(&subscription[..8]);
         event[10] = subscription[8];

@@ -59,9 +59,10 @@ impl<'a> ParquetFile<'a> {
         let encoder = encoder.map_err(not_encoded)?;
         let field = |column: &Column| Field::new(&column.name, structured_type(column), true);
         let fields = Schema::new(Vec::from_iter(columns.iter().map(field)));
+        let groups = ArrowRowGroupWriterFactory::try_new(&encoder, Arc::new(fields));
         Ok(Self {
             file,
-            groups: ArrowRowGroupWriterFactory::new(&encoder, Arc::new(fields)),
+            groups: groups.map_err(not_encoded)?,
             encoder,
             columns: columns.to_vec(),
             leaves: Vec::new(),

@@ -76,7 +76,7 @@ impl Reservation {
         let (more, bytes_max) = (bytes.saturating_sub(self.0), bounds.node_memory_bytes);
         let add = |all| Some(all + more).filter(|all| *all <= bytes_max);
         RESERVED_BYTES
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .map_err(|_| TaskError::NodeMemory { bytes_max })?;
         self.0 += more;
         Ok(())

@@ -67,7 +67,8 @@ impl GuestClock {
 
 fn auxiliary_value(vector: &[u8], key: u64) -> io::Result<u64> {
     let (words, _) = vector.as_chunks::<8>();
-    let entry = words.chunks_exact(2).find(|entry| u64::from_ne_bytes(entry[0]) == key);
+    let (entries, _) = words.as_chunks::<2>();
+    let entry = entries.iter().find(|entry| u64::from_ne_bytes(entry[0]) == key);
     entry.map(|entry| u64::from_ne_bytes(entry[1])).ok_or(io::ErrorKind::Unsupported.into())
 }
 
