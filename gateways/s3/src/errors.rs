@@ -21,6 +21,15 @@ pub(crate) fn custom(
     error
 }
 
+/// An error with escapes in place of the control characters in its message, which `s3s` would not send.
+pub(crate) fn printable(mut error: S3Error) -> S3Error {
+    if let Some(message) = error.message().filter(|it| it.contains(char::is_control)) {
+        let message = message.escape_debug().to_string();
+        error.set_message(message);
+    }
+    error
+}
+
 /// A malformed preflight.
 pub(crate) fn bad_request(why: &'static str) -> S3Error {
     custom("BadRequest", StatusCode::BAD_REQUEST, why)

@@ -3,7 +3,7 @@
 //! ```text
 //! serve          listener, connections, time limits                     server, stall
 //!   front        what is refused unread, error pages, CORS              front, body, cors
-//!                forms, what the library's answers lack                forms, response_patch
+//!                forms, what the library's answers lack                forms, response_patch, content_headers
 //!                the client behind a proxy, MinIO's probes             proxies, health
 //!     s3s        parsing, SigV4, XML                                    (a crate, behind us)
 //!       sts      temporary keys, at `POST /`                            sts, temporary
@@ -36,6 +36,7 @@ mod busiest;
 mod checksums;
 mod conditions;
 mod config;
+mod content_headers;
 mod convert;
 mod cors;
 mod credentials;

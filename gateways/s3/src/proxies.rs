@@ -120,8 +120,8 @@ mod tests {
             ("::1", "forwarded proto=https|x-forwarded-proto http", "::1", false),
         ] {
             let headers = lines.split('|').filter_map(|line| line.split_once(' '));
-            let headers =
-                headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            let headers = headers
+                .map(|(name, value)| (name.parse().unwrap(), value.as_bytes().try_into().unwrap()));
             let found = proxies.client(peer.parse().unwrap(), false, &headers.collect());
             assert_eq!(found, (client.parse().unwrap(), is_encrypted), "{lines}");
         }

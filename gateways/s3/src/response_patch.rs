@@ -4,21 +4,16 @@
 use bytes::Bytes;
 use hyper::header::CONTENT_LENGTH;
 use hyper::{Response, StatusCode};
-use s3s::{Body, S3Response};
-
-use crate::listed_metadata::ListedMetadata;
+use s3s::xml::{Serialize, Serializer};
+use s3s::{Body, S3Error, S3Response, S3Result};
 
 /// A change of an answer.
 #[derive(Clone, Debug)]
 pub(crate) enum ResponsePatch {
     /// It has another status.
     Status(StatusCode),
-    /// It has another document, in which there are keys.
+    /// It has another document. One with keys comes so, since `s3s` refuses to write control characters.
     Document(Bytes),
-    /// There are keys in its document.
-    Keys,
-    /// It lists objects, which may get more elements.
-    Listing(ListedMetadata),
     /// The entity tag in its document has no quotes, as GetObjectAttributes alone has it.
     PlainTag,
 }
@@ -40,15 +35,6 @@ impl ResponsePatch {
                 response.headers_mut().remove(CONTENT_LENGTH);
                 *response.body_mut() = Body::from(with_references(document));
             }
-            Some(Self::Keys) => {
-                let Some(document) = response.body_mut().take_bytes() else { return };
-                *response.body_mut() = Body::from(with_references(document));
-            }
-            Some(Self::Listing(metadata)) => {
-                let Some(document) = response.body_mut().take_bytes() else { return };
-                let document = metadata.insert_into(document, "</Contents>");
-                *response.body_mut() = Body::from(with_references(document));
-            }
             Some(Self::PlainTag) => {
                 let Some(document) = response.body_mut().take_bytes() else { return };
                 let document = String::from_utf8_lossy(&document);
@@ -59,6 +45,26 @@ impl ResponsePatch {
             }
         }
     }
+}
+
+/// The document of an output.
+///
+/// # Errors
+/// `InternalError` if it cannot be written.
+pub(crate) fn document_of(output: &impl Serialize) -> S3Result<Bytes> {
+    let mut document = Vec::new();
+    let mut xml = Serializer::new(&mut document);
+    xml.decl().map_err(S3Error::internal_error)?;
+    output.serialize(&mut xml).map_err(S3Error::internal_error)?;
+    Ok(document.into())
+}
+
+/// The answer for an output that has keys, and no headers.
+///
+/// # Errors
+/// As [`document_of`].
+pub(crate) fn with_keys<T: Serialize + Default>(output: T) -> S3Result<S3Response<T>> {
+    Ok(ResponsePatch::Document(document_of(&output)?).of(T::default()))
 }
 
 /// A document with references in place of control characters: readers take a carriage return for the

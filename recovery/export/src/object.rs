@@ -68,7 +68,8 @@ pub(crate) fn headers_of(attributes: &Attributes) -> Result<Headers, Error> {
     // That of an export which was imported again.
     headers.remove(IDENTITY_HEADER);
     for (name, value) in &headers {
-        if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
+        if HeaderName::try_from(name).is_err() || HeaderValue::from_bytes(value.as_bytes()).is_err()
+        {
             return Err(Error::Refused(format!(
                 "HTTP cannot carry its header {name:?}; change or remove that"
             )));

@@ -228,7 +228,7 @@ impl Client {
         self.had_credentials.store(true, Ordering::Relaxed);
         let mut builder = hyper::Request::builder().method(&request.method).uri(url.as_str());
         for (name, value) in &request.headers {
-            builder = builder.header(*name, value);
+            builder = builder.header(*name, value.as_bytes());
         }
         let mut signed = builder
             .body(request.body.clone().into())

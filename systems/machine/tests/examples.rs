@@ -35,8 +35,7 @@ fn run(command: &mut Command) {
 
 /// Builds the examples of a crate, and says where they are.
 fn build(package: &str) -> PathBuf {
-    let test = env::current_exe().unwrap();
-    let target = test.ancestors().nth(3).expect("tests lie in TARGET/PROFILE/deps");
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("it is TARGET/tmp");
     run(Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(["build", "--release", "--locked", "-p", package, "--examples"])
         .args(["--target", TARGET, "--target-dir"])

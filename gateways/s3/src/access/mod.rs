@@ -24,12 +24,14 @@ use hyper::header::{AUTHORIZATION, HeaderMap};
 use onefold_files::VersionedFiles;
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::Credentials;
-use s3s::{S3Result, s3_error};
+use s3s::dto::GetObjectInput;
+use s3s::{S3Request, S3Result, s3_error};
 
 use crate::admission::{Ticket, Work};
 use crate::credentials::ConnectionAuth;
 use crate::policy::{Needed, Resource, needed};
 use crate::verified::Verified;
+use crate::{content_headers, errors};
 
 pub(crate) use absence::{SoughtObject, hide_missing_target};
 pub(crate) use dates::{check_presigned, signed_at_s, supply_amz_date};
@@ -54,6 +56,17 @@ pub(crate) struct Access {
 #[async_trait]
 impl S3Access for Access {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
+        self.authorize(context).await.map_err(errors::printable)
+    }
+
+    async fn get_object(&self, request: &mut S3Request<GetObjectInput>) -> S3Result<()> {
+        content_headers::withhold_overrides(&mut request.input);
+        Ok(())
+    }
+}
+
+impl Access {
+    async fn authorize(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
         let verified = context.extensions_mut().get::<Verified>().cloned();
         // A form is verified before, and nobody knows the length of its file.
         let is_plain_put =

@@ -50,7 +50,7 @@ impl Reply {
             None => (self.status, self.location.clone()),
         };
         *response.status_mut() = status;
-        if let Ok(location) = HeaderValue::from_str(&location) {
+        if let Ok(location) = HeaderValue::from_bytes(location.as_bytes()) {
             response.headers_mut().insert(LOCATION, location);
         }
         if status == StatusCode::CREATED

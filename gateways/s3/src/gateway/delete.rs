@@ -11,7 +11,7 @@ use crate::access_line::{Deleted, Deletions};
 use crate::convert::epoch_seconds;
 use crate::errors::{custom, from_files};
 use crate::policy::{Action, Needed, Resource};
-use crate::response_patch::ResponsePatch;
+use crate::response_patch::with_keys;
 
 /// It is no error if there is no such object, unless something was said about it.
 pub(super) async fn delete_object(
@@ -114,7 +114,7 @@ pub(super) async fn delete_objects(
         errors: (!errors.is_empty()).then_some(errors),
         ..DeleteObjectsOutput::default()
     };
-    Ok(ResponsePatch::Keys.of(output))
+    with_keys(output)
 }
 
 async fn target(

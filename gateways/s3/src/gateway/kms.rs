@@ -71,7 +71,7 @@ pub(super) fn refuse_headers(headers: &HeaderMap) -> S3Result<()> {
 /// Tells an object's key and context.
 pub(super) fn describe(wrapped: WrappedKey<'_>, headers: &mut HeaderMap) {
     for (name, value) in [(KEY_ID, Some(wrapped.key_id)), (CONTEXT, wrapped.context)] {
-        if let Some(Ok(value)) = value.map(HeaderValue::from_str) {
+        if let Some(Ok(value)) = value.map(str::as_bytes).map(HeaderValue::from_bytes) {
             headers.insert(name, value);
         }
     }

@@ -14,7 +14,7 @@ use crate::convert::{KeyEncoding, cursor, etag, page_limit, size, timestamp, tok
 use crate::errors::from_files;
 use crate::fields;
 use crate::listed_metadata::ListedMetadata;
-use crate::response_patch::ResponsePatch;
+use crate::response_patch::{ResponsePatch, document_of, with_keys};
 
 pub(super) async fn list_objects_v2(
     gateway: &Gateway,
@@ -37,7 +37,7 @@ pub(super) async fn list_objects_v2(
     let count = page.entries.len() + page.common_prefixes.len();
     let (contents, common_prefixes) =
         entries(page.entries, page.common_prefixes, encoding, ownership);
-    Ok(ResponsePatch::Listing(metadata).of(ListObjectsV2Output {
+    let output = ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: Some(encoding.apply(input.prefix.unwrap_or_default())),
         max_keys: i32::try_from(limit).ok(),
@@ -51,7 +51,9 @@ pub(super) async fn list_objects_v2(
         encoding_type: encoding.name(),
         start_after: input.start_after.map(|key| encoding.apply(key)),
         ..ListObjectsV2Output::default()
-    }))
+    };
+    let document = metadata.insert_into(document_of(&output)?, "</Contents>");
+    Ok(ResponsePatch::Document(document).of(ListObjectsV2Output::default()))
 }
 
 pub(super) async fn list_objects(
@@ -68,7 +70,7 @@ pub(super) async fn list_objects(
     let page = page(gateway, &input.bucket, prefix, delimiter, after, limit).await?;
     let (contents, common_prefixes) =
         entries(page.entries, page.common_prefixes, encoding, Some(ownership));
-    Ok(ResponsePatch::Keys.of(ListObjectsOutput {
+    with_keys(ListObjectsOutput {
         name: Some(input.bucket),
         prefix: Some(encoding.apply(input.prefix.unwrap_or_default())),
         marker: Some(encoding.apply(input.marker.unwrap_or_default())),
@@ -80,7 +82,7 @@ pub(super) async fn list_objects(
         next_marker: page.next.map(|key| encoding.apply(key)),
         encoding_type: encoding.name(),
         ..ListObjectsOutput::default()
-    }))
+    })
 }
 
 /// A page that was asked to be empty is empty, and the last.

@@ -42,7 +42,7 @@ pub(crate) use self::tagging::bucket_tags;
 use crate::access::{Rights, SoughtObject};
 use crate::credentials::AccessKeys;
 use crate::destinations::Destinations;
-use crate::errors::from_files;
+use crate::errors::{from_files, printable};
 use crate::forms::OfForm;
 use crate::verified::Verified;
 
@@ -94,7 +94,7 @@ macro_rules! operations {
                 let origin = origin_of(&request);
                 let sought = request.extensions.get().cloned();
                 let answer = on_behalf_of(origin, $module::$name(self, request)).await;
-                answer.map_err(|error| SoughtObject::hide_absence(sought, error))
+                answer.map_err(|error| printable(SoughtObject::hide_absence(sought, error)))
             })*
 
             $(async fn $remove(&self, mut request: S3Request<$remove_in>) -> Answer<$remove_out> {

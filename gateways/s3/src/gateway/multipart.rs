@@ -25,7 +25,7 @@ use crate::credentials::Peer;
 use crate::errors::from_files;
 use crate::fields::{self, UploadChecksum};
 use crate::parts::{PartChecksums, PartSizes};
-use crate::response_patch::ResponsePatch;
+use crate::response_patch::{ResponsePatch, document_of, with_keys};
 use crate::version_ids::version_id;
 
 /// Most bytes of the header with an object's checksum.
@@ -68,7 +68,9 @@ pub(super) async fn create_multipart_upload(
         checksum_type: checksum.map(|wanted| ChecksumType::from(wanted.kind)),
         ..CreateMultipartUploadOutput::default()
     };
-    Ok(with_encryption_headers(ResponsePatch::Keys.of(output), &attributes, &headers))
+    let document = ResponsePatch::Document(document_of(&output)?);
+    let response = document.of(CreateMultipartUploadOutput { key: None, ..output });
+    Ok(with_encryption_headers(response, &attributes, &headers))
 }
 
 impl UploadChecksum {
@@ -137,7 +139,7 @@ pub(super) async fn complete_multipart_upload(
         .complete_upload(target.bucket, target.key, target.upload, &parts, condition, options)
         .await;
     match completed {
-        Ok(info) => Ok(completed_output(gateway, &target, &info).await),
+        Ok(info) => completed_output(gateway, &target, &info).await,
         Err(error) => repeated(gateway, &target, &parts, error).await,
     }
 }
@@ -179,7 +181,7 @@ async fn completed_output(
     gateway: &Gateway,
     target: &Target<'_>,
     info: &FileInfo,
-) -> S3Response<CompleteMultipartUploadOutput> {
+) -> S3Result<S3Response<CompleteMultipartUploadOutput>> {
     let mut output = CompleteMultipartUploadOutput {
         bucket: Some(target.bucket.to_owned()),
         key: Some(target.key.to_owned()),
@@ -194,7 +196,9 @@ async fn completed_output(
         output.checksum_type = ChecksumKind::of(&info.attributes).map(ChecksumType::from);
     }
     set_checksum!(output, checksum);
-    with_encryption_headers(S3Response::new(output), &info.attributes, &Default::default())
+    let document = ResponsePatch::Document(document_of(&output)?);
+    let response = document.of(CompleteMultipartUploadOutput { key: None, ..output });
+    Ok(with_encryption_headers(response, &info.attributes, &Default::default()))
 }
 
 /// A completion whose answer was lost is sent again, and finds its upload gone. If the object is the
@@ -209,7 +213,7 @@ async fn repeated(
         && let Ok(info) = gateway.files.stat(target.bucket, target.key).await
         && info.etag == onefold_files::etag::multipart(parts.iter().map(|(_, tag)| tag.as_str()))
     {
-        return Ok(completed_output(gateway, target, &info).await);
+        return completed_output(gateway, target, &info).await;
     }
     Err(from_files(&error))
 }
@@ -420,7 +424,7 @@ pub(super) async fn list_parts(
         part
     });
     let next = page.next.filter(|_| limit > 0);
-    Ok(ResponsePatch::Keys.of(ListPartsOutput {
+    with_keys(ListPartsOutput {
         bucket: Some(input.bucket),
         key: Some(input.key),
         upload_id: Some(input.upload_id),
@@ -438,7 +442,7 @@ pub(super) async fn list_parts(
             .map(|wanted| ChecksumAlgorithm::from_static(wanted.algorithm.name())),
         checksum_type: wanted.map(|wanted| ChecksumType::from(wanted.kind)),
         ..ListPartsOutput::default()
-    }))
+    })
 }
 
 pub(super) async fn list_multipart_uploads(
@@ -474,7 +478,7 @@ pub(super) async fn list_multipart_uploads(
         upload
     });
     let (next_key, next_id) = listing.next.unzip();
-    Ok(ResponsePatch::Keys.of(ListMultipartUploadsOutput {
+    with_keys(ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         uploads: Some(uploads.collect()),
         common_prefixes: Some(common_prefixes(listing.prefixes, encoding)),
@@ -488,7 +492,7 @@ pub(super) async fn list_multipart_uploads(
         next_upload_id_marker: next_id.map(shown),
         max_uploads: i32::try_from(limit).ok(),
         ..ListMultipartUploadsOutput::default()
-    }))
+    })
 }
 
 /// A page of uploads, those behind a delimiter rolled up.

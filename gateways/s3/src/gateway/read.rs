@@ -3,11 +3,9 @@
 use std::ops::Range as Bytes;
 
 use hyper::StatusCode;
-use hyper::header::{
-    CONTENT_RANGE, ETAG, EXPIRES, HeaderMap, HeaderName, HeaderValue, LAST_MODIFIED,
-};
-use onefold_files::attributes::{ClassName, ContentHeader, Value};
-use onefold_files::{FileInfo, content_types};
+use hyper::header::{CONTENT_RANGE, ETAG, HeaderMap, HeaderName, HeaderValue, LAST_MODIFIED};
+use onefold_files::FileInfo;
+use onefold_files::attributes::{ClassName, Value};
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
@@ -17,16 +15,15 @@ use super::listing::checksum_type;
 use super::{Gateway, lock, pacing, tagging};
 use crate::access::{Opened, Rights};
 use crate::admission::Ticket;
-use crate::attributes::DEFAULT_CONTENT_TYPE;
 use crate::checksums::Algorithm;
 use crate::conditions::{ReadConditions, Verdict};
 use crate::convert::{etag, http_date, part_number, set_checksum, size};
 use crate::errors::{custom, from_files, from_read};
-use crate::fields;
 use crate::parts::{PartChecksums, PartSizes};
 use crate::policy::Action;
 use crate::response_patch::ResponsePatch;
 use crate::version_ids::version_id;
+use crate::{content_headers, fields};
 
 /// For which `s3s` has a field in GetObject alone.
 const TAG_COUNT: HeaderName = HeaderName::from_static("x-amz-tagging-count");
@@ -58,8 +55,6 @@ macro_rules! describe {
         check(&ReadConditions::from_headers(headers, ""), info)?;
         let range = input.range.filter(|_| ReadConditions::allow_range(headers, info));
         let selection = select(range, input.part_number, info)?;
-        let header = |header: ContentHeader| header.of(&info.attributes).map(str::to_owned);
-        let content_type = content_types::of_file(&input.key, &info.attributes);
         let mut locked = lock::lock_status(&info.attributes);
         if locked.hold.is_some() && rights.forbids(Action::GET_LEGAL_HOLD, path, info) {
             locked.hold = None;
@@ -71,13 +66,8 @@ macro_rules! describe {
         let metadata: Metadata = info.attributes.metadata.clone().into_iter().collect();
         let mut output = $output {
             accept_ranges: Some("bytes".to_owned()),
-            cache_control: header(ContentHeader::CacheControl),
-            content_disposition: header(ContentHeader::Disposition),
-            content_encoding: header(ContentHeader::Encoding),
-            content_language: header(ContentHeader::Language),
             content_length: Some(size(selection.bytes.end - selection.bytes.start)),
             content_range: selection.header.clone(),
-            content_type: Some(content_type.unwrap_or(DEFAULT_CONTENT_TYPE).to_owned()),
             e_tag: Some(etag(&info.etag)),
             last_modified: Some(http_date(info.modified)),
             metadata: (!metadata.is_empty()).then_some(metadata),
@@ -108,7 +98,8 @@ pub(super) async fn get_object(
     let (reader, selection, mut output) = describe!(GetObjectOutput, gateway, &request);
     let reader = gateway.unwrap_for(reader).await?;
     let share = Ticket::of(&request.extensions)?.share()?.clone();
-    let (input, info) = (request.input, reader.info());
+    let info = reader.info();
+    let described = content_headers::of(&request.input.key, &info.attributes, &request.uri)?;
     output.tag_count = tagging::count(info);
     let length = selection.bytes.end - selection.bytes.start;
     let pieces = pacing::read(&reader, selection.bytes, share);
@@ -116,9 +107,7 @@ pub(super) async fn get_object(
     let download = download.map_err(|error| from_files(&error))?;
     output.body = Some(StreamingBlob::new(download));
     let mut response = S3Response::new(output);
-    if input.response_expires.is_none() {
-        response.headers.extend(expires(info));
-    }
+    response.headers = described;
     Ok(with_encryption_headers(response, &info.attributes, &request.headers))
 }
 
@@ -126,35 +115,16 @@ pub(super) async fn head_object(
     gateway: &Gateway,
     request: S3Request<HeadObjectInput>,
 ) -> S3Result<S3Response<HeadObjectOutput>> {
-    let (reader, _, mut output) = describe!(HeadObjectOutput, gateway, &request);
-    let (input, info) = (request.input, reader.info());
-    // For GetObject `s3s` does this, and gives a part of an object its status.
-    output.cache_control = input.response_cache_control.or(output.cache_control);
-    output.content_disposition = input.response_content_disposition.or(output.content_disposition);
-    output.content_encoding = input.response_content_encoding.or(output.content_encoding);
-    output.content_language = input.response_content_language.or(output.content_language);
-    output.content_type = input.response_content_type.or(output.content_type);
-    let expires = if input.response_expires.is_none() { expires(info) } else { None };
-    output.expires = input.response_expires.as_ref().and_then(http_date_text);
+    let (reader, _, output) = describe!(HeadObjectOutput, gateway, &request);
+    let info = reader.info();
+    // For GetObject `s3s` gives a part of an object its status.
     let is_part = output.content_range.is_some();
     let status = if is_part { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
     let mut response = ResponsePatch::Status(status).of(output);
-    response.headers.extend(expires);
+    response.headers = content_headers::of(&request.input.key, &info.attributes, &request.uri)?;
     let tags = tagging::count(info).map(HeaderValue::from);
     response.headers.extend(tags.map(|tags| (TAG_COUNT, tags)));
     Ok(with_encryption_headers(response, &info.attributes, &request.headers))
-}
-
-fn http_date_text(time: &Timestamp) -> Option<String> {
-    let mut text = Vec::new();
-    time.format(TimestampFormat::HttpDate, &mut text).ok()?;
-    String::from_utf8(text).ok()
-}
-
-/// When an object expires, as whoever stored it said it. Not everything that is said there is a date.
-fn expires(info: &FileInfo) -> Option<(HeaderName, HeaderValue)> {
-    let kept = ContentHeader::Expires.of(&info.attributes)?;
-    Some((EXPIRES, HeaderValue::from_str(kept).ok()?))
 }
 
 fn is_enabled(mode: Option<&ChecksumMode>) -> bool {

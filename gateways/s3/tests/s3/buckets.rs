@@ -119,7 +119,7 @@ async fn a_subresource_is_never_taken_for_the_whole() {
         let path = format!("/bucket/key?{query}");
         assert_eq!(client.delete(&path).await.status, 405, "{query}");
     }
-    assert_eq!(client.put("/bucket/key?encryption", b"<Xml/>").await.status, 405);
+    assert_eq!(client.put("/bucket/key?encryption", b"<Xml/>").await.status, 501);
     assert_eq!(client.get("/bucket/key").await.text(), "x");
 }
 

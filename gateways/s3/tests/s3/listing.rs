@@ -89,6 +89,19 @@ async fn control_characters_survive_the_reader_of_a_document() {
     assert_eq!(client.get("/bucket?encoding-type=url").await.one("Key"), "a%0D%01b");
     let upload = client.send(Request::new("POST", "/bucket/a%0D%01b?uploads")).await;
     assert_eq!(upload.one("Key"), "a&#13;&#1;b");
+    let path = format!("/bucket/a%0D%01b?uploadId={}", upload.one("UploadId"));
+    let part = client.put(&format!("{path}&partNumber=1"), b"x").await;
+    for listing in [&path, "/bucket?uploads"] {
+        assert_eq!(client.get(listing).await.one("Key"), "a&#13;&#1;b", "{listing}");
+    }
+    let tag = part.header("etag").unwrap();
+    let parts = format!(
+        "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{tag}</ETag></Part>\
+         </CompleteMultipartUpload>"
+    );
+    let completed = client.send(Request::new("POST", &path).body(parts)).await;
+    assert_eq!(completed.one("Key"), "a&#13;&#1;b");
+    assert_eq!(client.get("/bucket/a%01").await.error(), (404, "NoSuchKey"));
     let missing = client.get("/bucket/a%0D").await;
     assert_eq!((missing.status, missing.text().contains('\r')), (404, false));
 }

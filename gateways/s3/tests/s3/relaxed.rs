@@ -110,6 +110,12 @@ async fn a_download_has_the_name_that_its_owner_gave() {
     assert_eq!(client.send(put).await.status, 200);
     assert_eq!(client.get("/bucket/key").await.header("content-disposition"), Some(said));
     assert_eq!(client.head("/bucket/key").await.header("content-disposition"), Some(said));
+    let renamed = "/bucket/key?response-content-disposition=inline%3B%20filename%3D%C3%BC";
+    for reply in [client.get(renamed).await, client.head(renamed).await] {
+        assert_eq!(reply.header("content-disposition"), Some("inline; filename=ü"));
+    }
+    let two_lines = client.get("/bucket/key?response-content-type=a%0Ab").await;
+    assert_eq!(two_lines.error(), (400, "InvalidRequest"));
 }
 
 #[tokio::test]

@@ -54,7 +54,8 @@ pub(super) fn build(
     for (header, secret) in &options.secret_headers {
         if header.origin() == origin {
             let name = HeaderName::try_from(header.name()).map_err(malformed)?;
-            let mut value = HeaderValue::from_str(secret.expose()).map_err(malformed)?;
+            let mut value =
+                HeaderValue::from_bytes(secret.expose().as_bytes()).map_err(malformed)?;
             value.set_sensitive(true);
             request.headers_mut().try_insert(name, value).map_err(malformed)?;
         }

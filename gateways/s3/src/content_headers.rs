@@ -1,0 +1,45 @@
+//! The headers that describe an object's content in an answer: as they were stored, or as the query overrides them.
+//!
+//! They do not pass through the fields of `s3s`, which carry only ASCII. Names of files often have more.
+
+use hyper::Uri;
+use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use onefold_files::attributes::ContentHeader;
+use onefold_files::{Attributes, content_types};
+use s3s::dto::GetObjectInput;
+use s3s::{S3Result, s3_error};
+
+use crate::access::query;
+use crate::attributes::DEFAULT_CONTENT_TYPE;
+
+/// Takes the overrides out of a request, before `s3s` makes headers of them. They stay in its query.
+pub(crate) fn withhold_overrides(input: &mut GetObjectInput) {
+    input.response_cache_control = None;
+    input.response_content_disposition = None;
+    input.response_content_encoding = None;
+    input.response_content_language = None;
+    input.response_content_type = None;
+    input.response_expires = None;
+}
+
+/// # Errors
+/// `InvalidRequest` for an override that cannot be a header.
+pub(crate) fn of(key: &str, attributes: &Attributes, uri: &Uri) -> S3Result<HeaderMap> {
+    let content_type = content_types::of_file(key, attributes).unwrap_or(DEFAULT_CONTENT_TYPE);
+    let others =
+        ContentHeader::ALL.map(|it| (HeaderName::from_static(it.name()), it.of(attributes)));
+    let parameters = query::pairs(uri);
+    let mut headers = HeaderMap::new();
+    for (name, stored) in [(CONTENT_TYPE, Some(content_type))].into_iter().chain(others) {
+        let is_override =
+            |parameter: &str| parameter.strip_prefix("response-") == Some(name.as_str());
+        if let Some((parameter, text)) = parameters.iter().find(|it| is_override(&it.0)) {
+            let value = HeaderValue::from_bytes(text.as_bytes())
+                .map_err(|_| s3_error!(InvalidRequest, "{parameter} cannot be a header"))?;
+            headers.insert(name, value);
+        } else if let Some(Ok(value)) = stored.map(|it| HeaderValue::from_bytes(it.as_bytes())) {
+            headers.insert(name, value);
+        }
+    }
+    Ok(headers)
+}
