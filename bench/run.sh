@@ -27,9 +27,12 @@ for_each() {
   $1 kv-kubernetes kv kubernetes "$rounds --nodes 1000 --pods 100 --maps 4000"
   $1 s3-small s3 small "$turns --clients 16 --objects 2000 --actions put,get,delete"
   $1 s3-packed s3 small "$turns --clients 16 --objects 100 --actions put --storage packed"
-  $1 s3-medium s3 small "$turns --clients 16 --objects 2000 --actions put,get --bytes 131072"
   $1 s3-listing s3 listing "$turns --keys 5000"
-  $1 s3-large s3 large "$turns --mib 64 --loads put,get,get-degraded-again"
+  # With TLS, SeaweedFS 4.18 fails the puts of these two.
+  BENCH_SEAWEEDFS="" BENCH_SEAWEEDFS_VERSION=none $1 s3-medium s3 small \
+    "$turns --storage 2+1 --clients 16 --objects 2000 --actions put,get --bytes 131072"
+  BENCH_SEAWEEDFS="" BENCH_SEAWEEDFS_VERSION=none $1 s3-large s3 large \
+    "$turns --storage 2+1 --mib 64 --loads put,get,get-degraded-again"
   $1 import import "" "$rounds --small 10000 --large 24 --large-mib 64"
   $1 mount mount "" "--systems onefold,exclusive,moosefs --scale 0.3"
   $1 mount-cache mount cache "--scale 0.375"

@@ -104,6 +104,8 @@ def measure(given: argparse.Namespace, folder: Path, bucket: str, tool: str) -> 
         cluster.run("s3", "key", "create", "--access-key", KEY, "--secret-key", SECRET)
         cluster.run("fs", "mkdir", f"/{bucket}")
         log = stack.enter_context((data / "log").open("w"))
+        # Else whoever comes first would wait for the writes that have filled the source.
+        os.sync()
         began = time.monotonic()
         process = subprocess.Popen(command, env=cluster.variables, stdout=log, stderr=log)
         _, status, usage = os.wait4(process.pid, 0)

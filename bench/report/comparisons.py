@@ -15,7 +15,6 @@ EQUALS = [("three copies", "onefold", "seaweedfs"), ("code 2+1", CODED, "minio")
 # By the first word of their names in the results. Other names there are variants of Onefold, or limits.
 PEERS = {
     "etcd": "etcd",
-    "zookeeper": "ZooKeeper",
     "minio": "MinIO",
     "seaweedfs": "SeaweedFS",
     "moosefs": "MooseFS",
@@ -59,7 +58,7 @@ class Comparison:
         """Below 1 if the best peer is faster."""
         return self.speed(self.own()) / self.speed(self.peers()[self.best_peer()])
 
-    def between(self, words: str, own_name: str, peer: str) -> "Comparison":
+    def between(self, words: str, own_name: str, peer: str) -> Comparison:
         """Only one variant of Onefold and one peer."""
         for name in (own_name, peer):
             if name not in self.figures:
@@ -67,9 +66,10 @@ class Comparison:
         figures = {name: self.figures[name] for name in (own_name, peer)}
         return replace(self, load=f"{self.load}, {words}", figures=figures, own_name=own_name)
 
-    def among_equals(self) -> list["Comparison"]:
-        """One for each durability."""
-        return [self.between(*equals) for equals in EQUALS]
+    def among_equals(self) -> list[Comparison]:
+        """One for each durability whose peer was measured."""
+        measured = [(words, own, peer) for words, own, peer in EQUALS if peer in self.figures]
+        return [self.between(*equals) for equals in measured]
 
 
 def pick(rows: list[Row], system: str, figure: str) -> dict[str, str]:
@@ -101,8 +101,6 @@ def large_cpu_time(load: str, title: str) -> Comparison:
 
 def objects() -> list[Comparison]:
     listing = rate("keys listed, 1 client", "s3-listing", "keys listed")
-    if not read("s3-small").has_tls():
-        return objects_without_tls(listing)
     loads = [
         rate("put 4 KiB", "s3-small", "put,"),
         rate("get 4 KiB", "s3-small", "get,"),
@@ -123,37 +121,19 @@ def objects() -> list[Comparison]:
     ]
 
 
-def objects_without_tls(listing: Comparison) -> list[Comparison]:
-    """The rows of results without TLS, which have no code for small objects, and none of 128 KiB."""
-    return [
-        rate("put 4 KiB, 16 clients", "s3-small", "put,"),
-        rate("get 4 KiB, 16 clients", "s3-small", "get,"),
-        rate("delete, 16 clients", "s3-small", "delete,"),
-        listing,
-        large_objects("large puts, three copies", LARGE_PUT),
-        large_objects("large puts, code 2+1", LARGE_PUT, CODED),
-        large_objects("large gets, three copies", LARGE_GET),
-        large_objects("large gets, code 2+1", LARGE_GET, CODED),
-        large_objects("repeated large gets, 2+1, a node dead", "the same again", CODED),
-    ]
-
-
 def cpu_times() -> list[Comparison]:
-    """Only results with TLS have these, since the others leave out the work that is put off."""
-    found = []
-    if read("kv-puts").has_tls():
-        found.append(cpu_time("put of 256 bytes, 256 clients", "kv-puts", "put, 256 clients"))
-    if read("s3-small").has_tls():
-        packed = cpu_time("put 4 KiB and pack it", "s3-packed", "put,")
-        found.append(packed.between("three copies", "onefold (packed)", "seaweedfs"))
-        for load in [
-            cpu_time("put 128 KiB", "s3-medium", "put,"),
-            cpu_time("get 128 KiB", "s3-medium", "get,"),
-            large_cpu_time("put 64 MiB", LARGE_PUT),
-            large_cpu_time("get 64 MiB", LARGE_GET),
-        ]:
-            found += load.among_equals()
-    return found
+    packed = cpu_time("put 4 KiB and pack it", "s3-packed", "put,")
+    loads = [
+        cpu_time("put 128 KiB", "s3-medium", "put,"),
+        cpu_time("get 128 KiB", "s3-medium", "get,"),
+        large_cpu_time("put 64 MiB", LARGE_PUT),
+        large_cpu_time("get 64 MiB", LARGE_GET),
+    ]
+    return [
+        cpu_time("put of 256 bytes, 256 clients", "kv-puts", "put, 256 clients"),
+        packed.between("three copies", "onefold (packed)", "seaweedfs"),
+        *(comparison for load in loads for comparison in load.among_equals()),
+    ]
 
 
 def imports() -> list[Comparison]:

@@ -5,11 +5,12 @@ The paragraph after a line `<!-- figures: NAME -->` is generated. The other text
 
 import argparse
 import re
+from collections import defaultdict
 
 import bars
 import comparisons
 from comparisons import Comparison
-from results import FOLDER, Row, common_field, read, read_all
+from results import FOLDER, Row, read, read_all
 
 PAGE = FOLDER.parent / "README.md"
 CHART = FOLDER / "peers.svg"
@@ -24,7 +25,9 @@ def markdown(rows: list[Row]) -> str:
     rule = ["---"] + ["---:"] * (len(head) - 1)
     body = [[row.get(title, "") for title in head] for row in rows]
     table = "".join(f"| {' | '.join(cells)} |\n" for cells in [head, rule, *body])
-    return re.sub(r"(?<=\d) to (?=\d)", "–", table)
+    table = re.sub(r"(?<=\d) to (?=\d)", "–", table)
+    # A single round has no range.
+    return re.sub(r"([\d.,]+) \(\1–\1\)", r"\1", table)
 
 
 def compared(comparison: Comparison) -> Row:
@@ -47,31 +50,40 @@ def cpu_times() -> str:
             "Onefold": comparison.own(),
         }
         rows.append(row | comparison.peers())
-    return markdown(rows) if rows else "The present results have no such figures.\n"
+    return markdown(rows)
 
 
 def origin() -> str:
-    program, machine = common_field("measured"), common_field("kernel")
-    text = f"Every figure is of `{program}`, on this machine: {machine}.\n"
     results = read_all()
-    compared_with_peers = [each for each in results if each.name.startswith(WITH_TLS)]
-    if plain := [each.name for each in compared_with_peers if not each.has_tls()]:
-        text += f"**These results were measured without TLS:** {', '.join(plain)}.\n"
+    names: dict[tuple[str, str, str], list[str]] = defaultdict(list)
+    for each in results:
+        processor = each.field("kernel").partition("; ")[2]
+        names[each.field("measured"), processor, each.rounds()].append(each.name)
+    rows = [
+        {"results": ", ".join(some), "build": f"`{build}`", "machine": machine, "rounds": rounds}
+        for (build, machine, rounds), some in sorted(names.items(), reverse=True)
+    ]
+    text = markdown(rows)
     if busy := [each.name for each in results if each.is_marked_busy()]:
-        text += f"**Other programs were at work beside these:** {', '.join(busy)}.\n"
+        raise SystemExit(f"other programs were at work beside {', '.join(busy)}; repeat those")
+    compared = [each for each in results if each.name.startswith(WITH_TLS)]
+    if plain := [each.name for each in compared if not each.has_tls()]:
+        raise SystemExit(f"{', '.join(plain)} had no TLS; repeat those")
     return text
 
 
 def gains() -> list[Row]:
     by_load: dict[str, Row] = {}
     for result, title in [
-        ("scale-saturated", "saturated"),
-        ("scale-moderate", "moderate"),
-        ("scale-separate", "moderate, separate clusters"),
+        ("scale-moderate", "one cluster"),
+        ("scale-separate", "four separate clusters"),
     ]:
         for measured in read(result).rows("nodes", "12"):
             row = by_load.setdefault(measured["load"], {"load": measured["load"]})
             row[f"[{title}](results/{result}.txt)"] = measured["gain"]
+    for row in by_load.values():
+        _, together, apart = row.values()
+        row["one ÷ four"] = f"**{float(together) / float(apart):.2f}**"
     return list(by_load.values())
 
 
@@ -89,6 +101,9 @@ def paragraphs(subjects: dict[str, list[Comparison]]) -> dict[str, str]:
         ("scale-notifications", "round"),
     ]:
         tables[result] = read(result).table(column)
+    large = read("tenants-large").table("beside")
+    others = [row for row in tables["tenants"] if row["beside"] != large[0]["beside"]]
+    tables["tenants"] = others + large
     texts = {name: markdown(rows) for name, rows in tables.items()}
     texts["CPU time"] = cpu_times()
     texts["origin"] = origin()

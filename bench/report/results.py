@@ -44,6 +44,10 @@ class Result:
     def has_tls(self) -> bool:
         return "\nconnections: TLS" in self.text
 
+    def rounds(self) -> str:
+        found = re.search(r"--rounds (\d+)", self.field("command"))
+        return found[1] if found else "see its command"
+
     def rates(self, title: str) -> dict[str, str]:
         """Each system's median rate with its range, from the paragraph that begins with this title."""
         return self.medians(title, r"(.+?) per s")
@@ -76,11 +80,3 @@ def read(name: str) -> Result:
 
 def read_all() -> list[Result]:
     return [read(path.stem) for path in sorted(FOLDER.glob("*.txt"))]
-
-
-def common_field(name: str) -> str:
-    """A line of the header on which all results have to agree."""
-    values = {result.field(name) for result in read_all()}
-    if len(values) != 1:
-        raise SystemExit(f"the results differ in {name!r}: {sorted(values)}; run all of them again")
-    return values.pop()
