@@ -79,7 +79,7 @@ check_python_adapter() {
   ruff format --quiet --check $adapter flask
   local mypy=(mypy --strict --follow-imports silent --cache-dir "$out/mypy")
   "${mypy[@]}" $adapter/__init__.py
-  MYPYPATH=$out/adapter-bindings:$adapter/runtime "${mypy[@]}" --python-version 3.14 --package onefold_runtime
+  MYPYPATH=$out/adapter-bindings:$adapter/runtime "${mypy[@]}" --package onefold_runtime
   pip_install -r flask/requirements.txt
   "${mypy[@]}" --python-executable "$out/venv/bin/python" flask/app.py
 }

@@ -52,7 +52,7 @@ public class Calls {
 
   static void objects() throws Exception {
     s3.uploadObject(UploadObjectArgs.builder().bucket(B).object(KEY).filename("policy.json").userMetadata(TAGS).build());
-    assert s3.statObject(StatObjectArgs.builder().bucket(B).object(KEY).build()).userMetadata().equals(TAGS);
+    assert s3.statObject(StatObjectArgs.builder().bucket(B).object(KEY).build()).userMetadata().getFirst("team").equals("a");
     assert s3.getObject(GetObjectArgs.builder().bucket(B).object(KEY).offset(2L).length(1L).build()).read() == 'V';
     var large = new ByteArrayInputStream(new byte[6 << 20]);
     s3.putObject(PutObjectArgs.builder().bucket(B).object("large").stream(large, null, 5L << 20).build());

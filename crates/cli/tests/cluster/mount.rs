@@ -18,15 +18,18 @@ fn run_module(module: &str) {
     run_on_buckets(module, "plain");
 }
 
+/// The system's own. One that was built for any Linux lacks calls such as `os.copy_file_range`.
+const PYTHON: &str = "/usr/bin/python3";
+
 fn run_on_buckets(module: &str, kind: &str) {
     if has_fuse()
-        && ["python3", "curl", "rsync", "sqlite3"]
+        && [PYTHON, "curl", "rsync", "sqlite3"]
             .iter()
             .all(|it| onefold_untested::program(it).is_some())
     {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/mount");
         let command = format!(
-            "BUCKET_KIND={kind} BASE_PORT={} python3 -B -m unittest {module}",
+            "BUCKET_KIND={kind} BASE_PORT={} {PYTHON} -B -m unittest {module}",
             free_base_port()
         );
         let output = shell(&folder, &command).output().expect("bash");
@@ -99,7 +102,8 @@ fn the_quota_of_a_folder_binds_every_writer() {
 fn a_mount_has_the_rights_of_its_login() {
     if has_fuse() {
         let mut site = Site::new();
-        site.start(1, "--tls");
+        // One mount's clock is five months ahead.
+        site.start(1, "--tls --certificate-lifetime 200d");
         site.until("grep 'is ready' n1.log");
         site.must(include_str!("../../../../tests/mount/rights.sh"));
         site.must(include_str!("../../../../tests/mount/links.sh"));

@@ -33,19 +33,25 @@ class RequestBody(io.RawIOBase):
     def readable(self) -> bool:
         return True
 
-    def readinto(self, buffer: Buffer) -> int:
-        view = memoryview(buffer)
+    def receive(self, bytes_max: int) -> bytes:
+        """The next bytes; none at the end."""
         data = b""
-        while view and not data:
+        while bytes_max and not data:
             try:
-                data = self.stream.blocking_read(len(view))
+                data = self.stream.blocking_read(bytes_max)
             except Err as error:
                 if isinstance(error.value, StreamError_Closed):
                     break
                 raise ClientGone("the request's body was cut off") from None
             finally:
                 raise_if_stopped()
-        view[: len(data)] = data
+        return data
+
+    def readinto(self, buffer: Buffer) -> int:
+        # The caller resizes its buffer next, which fails while a traceback keeps a view of it.
+        with memoryview(buffer) as view:
+            data = self.receive(len(view))
+            view[: len(data)] = data
         return len(data)
 
 
