@@ -99,7 +99,8 @@ class Outage(Rig):
             writer.kill()
             self.assertEqual(writer.wait(PATIENCE_S), -signal.SIGKILL)
             self.assertEqual(exiting.wait(PATIENCE_S), 7)
-            self.assertEqual(living.wait(PATIENCE_S), 1)
+        # Its call was failed to free the others, unless the kernel has let them end by itself.
+        self.assertIn(living.wait(PATIENCE_S), (0, 1))
         until(lambda: outcome((at / "again").write_text, "text") == 4)
 
     def queue_up(self, at: Path, first: str, second: str) -> tuple[Process, Process]:

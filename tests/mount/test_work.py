@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from calls import same_trees
-from rig import FILES_GROUP, PROGRAM, Rig, run, until
+from rig import FILES_GROUP, PROGRAM, Rig, renames_folders, run, until
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 DOWN_S, UP_S = 3, 4
@@ -53,6 +53,7 @@ class Work(Rig):
             run(sys.executable, REPOSITORY / "bench/mount/work.py", self.a, *flags)
         self.assertEqual(os.listdir(self.b), [])
 
+    @renames_folders
     def test_this_repository_is_cloned_and_a_crate_built(self):
         clone, seen = self.a / "clone", self.b / "clone"
         build = ["cargo", "build", "--offline", "-p", "onefold-types", "--target-dir=target"]

@@ -27,17 +27,19 @@ pub(crate) fn withhold_overrides(input: &mut GetObjectInput) {
 pub(crate) fn of(key: &str, attributes: &Attributes, uri: &Uri) -> S3Result<HeaderMap> {
     let content_type = content_types::of_file(key, attributes).unwrap_or(DEFAULT_CONTENT_TYPE);
     let others =
-        ContentHeader::ALL.map(|it| (HeaderName::from_static(it.name()), it.of(attributes)));
+        ContentHeader::ALL.map(|kind| (HeaderName::from_static(kind.name()), kind.of(attributes)));
     let parameters = query::pairs(uri);
     let mut headers = HeaderMap::new();
     for (name, stored) in [(CONTENT_TYPE, Some(content_type))].into_iter().chain(others) {
         let is_override =
             |parameter: &str| parameter.strip_prefix("response-") == Some(name.as_str());
-        if let Some((parameter, text)) = parameters.iter().find(|it| is_override(&it.0)) {
+        if let Some((parameter, text)) =
+            parameters.iter().find(|(parameter, _)| is_override(parameter))
+        {
             let value = HeaderValue::from_bytes(text.as_bytes())
                 .map_err(|_| s3_error!(InvalidRequest, "{parameter} cannot be a header"))?;
             headers.insert(name, value);
-        } else if let Some(Ok(value)) = stored.map(|it| HeaderValue::from_bytes(it.as_bytes())) {
+        } else if let Some(Ok(value)) = stored.map(str::as_bytes).map(HeaderValue::from_bytes) {
             headers.insert(name, value);
         }
     }

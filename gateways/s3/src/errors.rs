@@ -23,7 +23,7 @@ pub(crate) fn custom(
 
 /// An error with escapes in place of the control characters in its message, which `s3s` would not send.
 pub(crate) fn printable(mut error: S3Error) -> S3Error {
-    if let Some(message) = error.message().filter(|it| it.contains(char::is_control)) {
+    if let Some(message) = error.message().filter(|text| text.contains(char::is_control)) {
         let message = message.escape_debug().to_string();
         error.set_message(message);
     }

@@ -70,7 +70,7 @@ pub(super) async fn create_bucket(
     let (bucket, with_lock) = (input.bucket, input.object_lock_enabled_for_bucket);
     let with_lock = with_lock.unwrap_or_default();
     let mut settings = gateway.ownership_settings(&extensions, &headers).await?;
-    if let Some(tags) = input.create_bucket_configuration.and_then(|it| it.tags) {
+    if let Some(tags) = input.create_bucket_configuration.and_then(|given| given.tags) {
         settings.push((Setting::Tagging, bucket_tags(tags)?));
     }
     match gateway.files.create_bucket_with(&bucket, settings).await {

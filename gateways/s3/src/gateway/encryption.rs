@@ -270,7 +270,8 @@ pub(super) async fn put_bucket_encryption(
             "give one rule, with ApplyServerSideEncryptionByDefault"
         ));
     };
-    let blocked = blocked_encryption_types.as_ref().and_then(|it| it.encryption_type.as_deref());
+    let blocked =
+        blocked_encryption_types.as_ref().and_then(|types| types.encryption_type.as_deref());
     if blocked.unwrap_or_default().iter().any(|kind| kind.as_str() != EncryptionType::NONE) {
         return Err(not_implemented("blocking a type of encryption"));
     }
