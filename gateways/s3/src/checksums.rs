@@ -117,8 +117,9 @@ impl Algorithm {
         }
     }
 
+    /// In any case of letters: the SDK of MinIO for Java writes small ones.
     pub(crate) fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|algorithm| algorithm.name() == name)
+        Self::ALL.into_iter().find(|algorithm| algorithm.name().eq_ignore_ascii_case(name))
     }
 
     /// The one that a request asks for.

@@ -6,21 +6,10 @@ use hyper::Uri;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use onefold_files::attributes::ContentHeader;
 use onefold_files::{Attributes, content_types};
-use s3s::dto::GetObjectInput;
 use s3s::{S3Result, s3_error};
 
 use crate::access::query;
 use crate::attributes::DEFAULT_CONTENT_TYPE;
-
-/// Takes the overrides out of a request, before `s3s` makes headers of them. They stay in its query.
-pub(crate) fn withhold_overrides(input: &mut GetObjectInput) {
-    input.response_cache_control = None;
-    input.response_content_disposition = None;
-    input.response_content_encoding = None;
-    input.response_content_language = None;
-    input.response_content_type = None;
-    input.response_expires = None;
-}
 
 /// # Errors
 /// `InvalidRequest` for an override that cannot be a header.

@@ -29,9 +29,9 @@ use s3s::{S3Request, S3Result, s3_error};
 
 use crate::admission::{Ticket, Work};
 use crate::credentials::ConnectionAuth;
+use crate::errors;
 use crate::policy::{Needed, Resource, needed};
 use crate::verified::Verified;
-use crate::{content_headers, errors};
 
 pub(crate) use absence::{SoughtObject, hide_missing_target};
 pub(crate) use dates::{check_presigned, signed_at_s, supply_amz_date};
@@ -59,8 +59,15 @@ impl S3Access for Access {
         self.authorize(context).await.map_err(errors::printable)
     }
 
+    /// Keeps `s3s` from making headers of the overrides. The operation reads them from the query.
     async fn get_object(&self, request: &mut S3Request<GetObjectInput>) -> S3Result<()> {
-        content_headers::withhold_overrides(&mut request.input);
+        let input = &mut request.input;
+        input.response_cache_control = None;
+        input.response_content_disposition = None;
+        input.response_content_encoding = None;
+        input.response_content_language = None;
+        input.response_content_type = None;
+        input.response_expires = None;
         Ok(())
     }
 }
