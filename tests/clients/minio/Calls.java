@@ -57,7 +57,7 @@ public class Calls {
     var large = new ByteArrayInputStream(new byte[6 << 20]);
     s3.putObject(PutObjectArgs.builder().bucket(B).object("large").stream(large, null, 5L << 20).build());
     var part = SourceObject.builder().bucket(B).object("large").build();
-    s3.composeObject(ComposeObjectArgs.builder().bucket(B).object("joined").sources(List.of(part, part)).build());
+    s3.composeObject(ComposeObjectArgs.builder().bucket(B).object("joined").sources(Arrays.asList(part, part)).build());
     var source = SourceObject.builder().bucket(B).object("joined").build();
     s3.copyObject(CopyObjectArgs.builder().bucket(B).object("copy").source(source).build());
     s3.downloadObject(DownloadObjectArgs.builder().bucket(B).object("copy").filename("fetched").overwrite(true).build());

@@ -38,7 +38,10 @@ class EmbeddedLibrary(MetaPathFinder, SourceLoader):  # type: ignore[misc]
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        return spec_from_loader(fullname, self) if fullname in self.paths else None
+        if fullname not in self.paths:
+            return None
+        # The stubs still ask for `load_module`, which Python no longer has.
+        return spec_from_loader(fullname, self)  # type: ignore[arg-type]
 
     def get_filename(self, fullname: str) -> str:
         return self.paths[fullname]
