@@ -125,7 +125,8 @@ impl Spellings {
     /// The folder that means the same as this name.
     ///
     /// # Errors
-    /// There are several, and the load would replace only one of them.
+    /// There are several, and the load would replace only one of them. Or it would replace one that may be another
+    /// partition.
     pub(crate) fn find(&self, name: &str, load: Load) -> Result<Option<&str>, String> {
         let names = meaning(name, &self.numeric).and_then(|meaning| self.names.get(&meaning));
         match names.map_or(&[][..], Vec::as_slice) {
@@ -133,9 +134,41 @@ impl Spellings {
                 "the table has one partition in the two folders {first:?} and {second:?}; move the files of one into \
                  the other, and remove it"
             )),
-            names => Ok(names.first().map(String::as_str)),
+            [stored] if load == Load::OverwritePartitions && self.may_differ(name, stored) => {
+                Err(format!(
+                    "the table's folder {stored:?} is the partition {name:?} only if that column is a number there \
+                     too; have the job write the column as text, or rename the folder to {name:?}"
+                ))
+            }
+            names => {
+                Ok(names.iter().map(String::as_str).find(|stored| !self.may_differ(name, stored)))
+            }
         }
     }
+
+    /// Whether two folders of one number may be two partitions of text, as the versions `1.1` and `1.10` are.
+    fn may_differ(&self, name: &str, stored: &str) -> bool {
+        let as_text = |folder| meaning(folder, &NumericColumns::default());
+        if as_text(name) == as_text(stored) {
+            return false;
+        }
+        let column = as_text(name).map(|(column, _)| column).unwrap_or_default();
+        let mut siblings = self.names.keys().filter(|(other, _)| *other == column);
+        let has_text = siblings.any(|(_, value)| !value.is_empty() && !is_number(value));
+        has_text || has_padded_fraction(name) || has_padded_fraction(stored)
+    }
+}
+
+fn is_number(value: &[u8]) -> bool {
+    str::from_utf8(value).is_ok_and(|value| plain_number(value).is_some())
+}
+
+/// Whether a folder's number ends in zeros that follow other decimals, as `1.10` does and `1.0` does not.
+fn has_padded_fraction(folder: &str) -> bool {
+    let value = folder.split_once('=').map_or("", |(_, value)| value);
+    let fraction = value.split_once('.').map_or("", |(_, fraction)| fraction);
+    let is_plain = fraction.bytes().all(|byte| byte.is_ascii_digit());
+    is_plain && fraction.ends_with('0') && !fraction.trim_end_matches('0').is_empty()
 }
 
 /// The column and the value.
@@ -143,8 +176,8 @@ fn meaning(folder: &str, numeric: &NumericColumns) -> Option<(Vec<u8>, Vec<u8>)>
     let (column, value) = folder.split_once('=')?;
     let value = if value == NULL_FOLDER { "" } else { value };
     let value = Vec::from_iter(percent_decode_str(value));
-    let is_number = numeric.0.contains(percent_decode_str(column).decode_utf8_lossy().as_ref());
-    let spelling = if is_number { plain_number } else { usual_spelling };
+    let is_numeric = numeric.0.contains(percent_decode_str(column).decode_utf8_lossy().as_ref());
+    let spelling = if is_numeric { plain_number } else { usual_spelling };
     let usual = str::from_utf8(&value).ok().and_then(spelling);
     Some((percent_decode_str(column).collect(), usual.map_or(value, String::into_bytes)))
 }
@@ -230,6 +263,25 @@ mod tests {
         }
         assert!(!are_equal("n", "10", "1") && !are_equal("n", "-1", "1"));
         assert!(!are_equal("n", "9007199254740993", "9007199254740992"));
+    }
+
+    #[test]
+    fn a_number_replaces_no_partition_that_may_be_text() {
+        let find = |folders: &[&str], name, load| {
+            let mut spellings = Spellings::new(NumericColumns(["n".to_owned()].into()));
+            for folder in folders {
+                spellings.add(folder);
+            }
+            spellings.find(name, load).map(|found| found.map(str::to_owned))
+        };
+        let replace = |folders, name| find(folders, name, Load::OverwritePartitions);
+        assert!(replace(&["n=1.10"], "n=1.1").is_err());
+        assert!(replace(&["n=1.1"], "n=1.10").is_err());
+        assert!(replace(&["n=01", "n=beta"], "n=1").is_err());
+        assert_eq!(replace(&["n=1.10"], "n=1.10"), Ok(Some("n=1.10".to_owned())));
+        assert_eq!(replace(&["n=01", "n=2.0"], "n=1"), Ok(Some("n=01".to_owned())));
+        assert_eq!(replace(&["n=01", "n=2.0"], "n=2"), Ok(Some("n=2.0".to_owned())));
+        assert_eq!(find(&["n=1.10"], "n=1.1", Load::Append), Ok(None));
     }
 
     #[test]
