@@ -2,20 +2,33 @@
 
 use alloc::string::String;
 use alloc::sync::Arc;
+use core::fmt;
 use core::time::Duration;
 
 use onefold_table_core::TableError;
 use onefold_types::{GroupId, LogIndex, NodeId, SessionId};
 use serde::{Deserialize, Serialize};
 
+/// The group of a request, in the words of its user. Users name a keyspace, and never see its group's number.
+struct Subject(GroupId);
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_keyspace() {
+            f.write_str("the keyspace")
+        } else {
+            write!(f, "group {}", self.0)
+        }
+    }
+}
+
 /// Why a command has no response. It travels between nodes, so it is plain data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ProposeError {
     /// No leader could be asked in time. The command was not executed.
     #[error(
-        "group {group} had no reachable leader for {waited_ms} ms; check that a majority of its \
-         nodes runs and can talk to each other, then try again"
-    )]
+        "{} had no reachable leader for {waited_ms} ms; check that a majority of its \
+         nodes runs and can talk to each other, then try again", Subject(*.group))]
     NoLeader {
         /// The group.
         group: GroupId,
@@ -23,7 +36,7 @@ pub enum ProposeError {
         waited_ms: u64,
     },
     /// This node does not lead the group. The command was not executed.
-    #[error("this node does not lead group {group}")]
+    #[error("this node does not lead {}", Subject(*.group))]
     NotLeader {
         /// The group.
         group: GroupId,
@@ -31,16 +44,15 @@ pub enum ProposeError {
         leader: Option<NodeId>,
     },
     /// The leader has as much work as it can hold. The command was not executed; try later.
-    #[error("the leader of group {group} has too many commands waiting; try again later")]
+    #[error("the leader of {} has too many commands waiting; try again later", Subject(*.group))]
     Overloaded {
         /// The group.
         group: GroupId,
     },
     /// The command may or may not be executed, now or a little later.
     #[error(
-        "whether the command was executed by group {group} is not known: {reason}; read the state \
-         before trying again, or give commands a session"
-    )]
+        "whether the command was executed by {} is not known: {reason}; read the state \
+         before trying again, or give commands a session", Subject(*.group))]
     Unknown {
         /// The group.
         group: GroupId,
@@ -71,13 +83,13 @@ pub enum ProposeError {
     },
     /// The group keeps as many sessions as it may, and all were used lately. The command was not
     /// executed.
-    #[error("group {group} has no room for another session; use fewer, or try again in a minute")]
+    #[error("{} has no room for another session; use fewer, or try again in a minute", Subject(*.group))]
     SessionsFull {
         /// The group.
         group: GroupId,
     },
     /// The node that was asked does not host the group. The command was not executed.
-    #[error("group {group} is not on this node")]
+    #[error("{} is not on this node", Subject(*.group))]
     NotHosted {
         /// The group.
         group: GroupId,
@@ -111,9 +123,8 @@ impl ProposeError {
 pub enum ReadError {
     /// No leader confirmed in time what is committed.
     #[error(
-        "no leader of group {group} answered within {waited_ms} ms; check that a majority of its \
-         nodes runs and can talk to each other, or read with weaker consistency"
-    )]
+        "no leader of {} answered within {waited_ms} ms; check that a majority of its \
+         nodes runs and can talk to each other, or read with weaker consistency", Subject(*.group))]
     NoLeader {
         /// The group.
         group: GroupId,
@@ -121,7 +132,7 @@ pub enum ReadError {
         waited_ms: u64,
     },
     /// This node does not lead the group.
-    #[error("this node does not lead group {group}")]
+    #[error("this node does not lead {}", Subject(*.group))]
     NotLeader {
         /// The group.
         group: GroupId,
@@ -130,9 +141,8 @@ pub enum ReadError {
     },
     /// This replica did not catch up in time with what the leader had committed.
     #[error(
-        "this replica of group {group} is at index {applied} and did not reach {wanted} in time; \
-         read from another node or try again"
-    )]
+        "this replica of {} is at index {applied} and did not reach {wanted} in time; \
+         read from another node or try again", Subject(*.group))]
     Behind {
         /// The group.
         group: GroupId,
@@ -144,21 +154,20 @@ pub enum ReadError {
     /// This replica lost its state, or its state differed from that of the majority, and it is being
     /// rebuilt from another replica.
     #[error(
-        "this replica of group {group} lost its state and is being rebuilt from another one; read \
-         from another node"
-    )]
+        "this replica of {} lost its state and is being rebuilt from another one; read \
+         from another node", Subject(*.group))]
     StateLost {
         /// The group.
         group: GroupId,
     },
     /// The leader has as many reads waiting as it can hold; try later.
-    #[error("the leader of group {group} has too many reads waiting; try again later")]
+    #[error("the leader of {} has too many reads waiting; try again later", Subject(*.group))]
     Overloaded {
         /// The group.
         group: GroupId,
     },
     /// The node that was asked does not host the group.
-    #[error("group {group} is not on this node")]
+    #[error("{} is not on this node", Subject(*.group))]
     NotHosted {
         /// The group.
         group: GroupId,

@@ -12,6 +12,7 @@
 //!
 //! stopped    the data of stopped nodes, read without changing their directories
 //!  └ tables  the groups in a table that may be damaged
+//! catalog    the keyspaces that such nodes know
 //! salvage    what is left of a damaged log, and what that lacks
 //! inspect    which of them is best to go on from
 //! missing    the keyspaces and files that some nodes lack
@@ -23,6 +24,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod catalog;
 mod error;
 mod fence;
 mod finish;

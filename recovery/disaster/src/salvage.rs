@@ -3,16 +3,17 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use onefold_admin::group_name;
 use onefold_cipher::Vault;
 use onefold_log::{GroupState, Recovered, SalvageOptions, salvage};
 use onefold_membership::groups::stored_catalog_groups;
+use onefold_node_core::catalog::Catalog;
 use onefold_node_core::placement::COMMON_GROUPS;
 use onefold_node_core::registry::Formed;
-use onefold_replica::{Membership, fit_to_table};
-use onefold_table::Table;
-use onefold_types::{LogIndex, NodeId};
+use onefold_replica::{Membership, StoredReplica, fit_to_table};
+use onefold_table::{MemoryTable, Table};
+use onefold_types::{GroupId, LogIndex, NodeId};
 
+use crate::catalog::read_catalog;
 use crate::error::RecoveryError;
 use crate::replicas::{lacking_common_group, open_replicas, spec_of};
 
@@ -52,6 +53,7 @@ impl DamagedLog<'_> {
         let mut found = salvage(self.vault, self.folder, options)?;
         let mut log = SalvagedLog::default();
         let mut uncertain = Vec::new();
+        let mut catalog = Catalog::default();
         for group in
             COMMON_GROUPS.into_iter().chain(stored_catalog_groups(self.table, &found.groups)?)
         {
@@ -59,7 +61,11 @@ impl DamagedLog<'_> {
             let end_in_log = end_of(&logged);
             let lost =
                 fit_to_table(self.table, spec_of(group, self.node, self.formed), &mut logged)?;
-            let name = group_name(group);
+            if group == GroupId::SYSTEM {
+                // It only gives names, so the losses are told even if it cannot be read.
+                catalog = self.catalog(&logged).unwrap_or_default();
+            }
+            let name = catalog.name_of(group);
             if lost > 0 {
                 log.losses
                     .push(format!("the latest writes to {name} are lost ({lost} entries or more)"));
@@ -77,6 +83,21 @@ impl DamagedLog<'_> {
         Ok(log)
     }
 
+    /// The catalog by all entries of the system group if the log still has them, and else by the table.
+    fn catalog(&self, system: &GroupState) -> Result<Catalog, RecoveryError> {
+        let spec = spec_of(GroupId::SYSTEM, self.node, self.formed);
+        let logged = Some(system.clone());
+        if !has_all_entries(system) {
+            return read_catalog(&StoredReplica::open(self.node, self.table, spec, logged)?.view());
+        }
+        let scratch: Arc<dyn Table> = Arc::new(MemoryTable::new());
+        let mut replica = StoredReplica::open(self.node, &scratch, spec, logged)?;
+        if !replica.has_state() {
+            return Ok(Catalog::default());
+        }
+        read_catalog(&replica.replay()?)
+    }
+
     /// Why the node must not start from a salvaged log. It may have forgotten votes and acknowledgements, which is safe
     /// only if no other replica has counted on them.
     ///
@@ -89,7 +110,9 @@ impl DamagedLog<'_> {
         }
         let alone = Membership::of_voters([self.node]);
         let shared = replicas.iter().find(|(_, replica)| *replica.membership() != alone);
-        Ok(shared.map(|(group, _)| format!("{} has further members", group_name(*group))))
+        let Some((&group, _)) = shared else { return Ok(None) };
+        let catalog = self.catalog(&log.groups[&GroupId::SYSTEM]).unwrap_or_default();
+        Ok(Some(format!("{} has further members", catalog.name_of(group))))
     }
 }
 

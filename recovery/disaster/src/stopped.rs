@@ -9,17 +9,17 @@ use onefold_cipher::Key;
 use onefold_data_dir::ReadOnlyDataDir;
 use onefold_files::{Query, StoredChunks};
 use onefold_image::{DEFAULT_KEYSPACE, Part};
-use onefold_kv::{KeySpan, KeyValue, StoreImage};
+use onefold_kv::StoreImage;
 use onefold_log::{Log, LogOptions};
-use onefold_node_core::catalog::{Catalog, HeldGroups, KeyspaceRecord};
+use onefold_node_core::catalog::Catalog;
 use onefold_node_core::placement::COMMON_GROUPS;
-use onefold_node_core::records::Record;
 use onefold_node_core::recovery::{Positions, newest};
 use onefold_replica::History;
 use onefold_table::{MemoryTable, SpaceView};
-use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
+use onefold_types::{ClusterId, GroupId, Timestamp};
 use tempfile::TempDir;
 
+use crate::catalog::catalog_of_all;
 use crate::error::RecoveryError;
 use crate::missing::Missing;
 use crate::namespace::Namespaces;
@@ -149,7 +149,7 @@ impl StoppedNodes {
             let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
             return Err(RecoveryError::NoState { paths: paths.join(", "), group });
         }
-        let mut unreadable = lost_replicas(&nodes);
+        let mut unreadable = onefold_image::Missing::default();
         let lacks_system = !views.contains_key(&GroupId::SYSTEM);
         for group in COMMON_GROUPS {
             views.entry(group).or_insert_with(|| {
@@ -158,7 +158,8 @@ impl StoppedNodes {
             });
         }
         let cluster = nodes[0].data_dir.formed.cluster;
-        let catalog = catalog(&views, nodes[0].data_dir.node)?;
+        let catalog = catalog_of_all(&views, nodes[0].data_dir.node)?;
+        add_lost_replicas(&nodes, &catalog, &mut unreadable);
         views.retain(|group, _| {
             group.namespace_index().is_none() || catalog.of_group(*group).is_some()
         });
@@ -239,17 +240,15 @@ impl StoppedNodes {
     }
 }
 
-/// The replicas that damaged tables have made useless. They may have been ahead of all others.
-fn lost_replicas(nodes: &[StoppedNode]) -> onefold_image::Missing {
-    let mut lost = onefold_image::Missing::default();
+/// Names the replicas that damaged tables have made useless. They may have been ahead of all others.
+fn add_lost_replicas(nodes: &[StoppedNode], catalog: &Catalog, lost: &mut onefold_image::Missing) {
     for node in nodes {
         let path = node.data_dir.path.display();
         for group in &node.groups.lost {
-            let name = format!("what only {path} has of {}", group_name(*group));
+            let name = format!("what only {path} has of {}", catalog.name_of(*group));
             lost.add(name, "its log cannot be applied to the damaged table".to_owned());
         }
     }
-    lost
 }
 
 /// The nodes whose replicas can be combined. Chunks of any node can, since no two histories share the id of a chunk.
@@ -290,28 +289,4 @@ fn contents_of(group: GroupId) -> String {
         GroupId::KV => Part::Keyspace(DEFAULT_KEYSPACE.to_owned()).to_string(),
         _ => format!("the buckets of {}", group_name(group)),
     }
-}
-
-/// The catalog in the system group's view, and the groups among `views` that it is too old to know.
-fn catalog(views: &BTreeMap<GroupId, SpaceView>, holder: NodeId) -> Result<Catalog, RecoveryError> {
-    let end = format!("{}\0", KeyspaceRecord::NEXT_KEY);
-    let span = KeySpan::Between { start: KeyspaceRecord::PREFIX.into(), end: end.into() };
-    let mut catalog = Catalog::default();
-    for found in StoreImage(&views[&GroupId::SYSTEM]).currents(&span) {
-        let KeyValue { key, value, .. } = found.map_err(RecoveryError::data)?;
-        if key == KeyspaceRecord::NEXT_KEY {
-            catalog.next = serde_json::from_slice(&value).map_err(RecoveryError::data)?;
-        } else {
-            let record: KeyspaceRecord =
-                serde_json::from_slice(&value).map_err(RecoveryError::data)?;
-            catalog.all.insert(record.key(), record);
-        }
-    }
-    let voters = views.keys().map(|group| (*group, [holder].into())).collect();
-    let adoption =
-        HeldGroups { voters, silent: None }.adopt(&catalog).map_err(RecoveryError::data)?;
-    for record in adoption.put {
-        catalog.all.insert(record.key(), record);
-    }
-    Ok(catalog)
 }

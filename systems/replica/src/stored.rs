@@ -69,6 +69,11 @@ impl StoredReplica {
         self.state.history()
     }
 
+    /// The state as the table has it, without the entries that are only in the log.
+    pub fn view(&self) -> SpaceView {
+        self.state.view()
+    }
+
     /// The group's members by the latest configuration in this log.
     pub fn membership(&self) -> &Membership {
         self.raft.membership()
