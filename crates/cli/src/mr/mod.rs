@@ -11,6 +11,7 @@ mod submission;
 mod words;
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -80,7 +81,7 @@ pub async fn run(command: MrCommand, global: &Global) -> anyhow::Result<ExitCode
         MrCommand::Status { job } => {
             let mapreduce = global.client().await?.mapreduce();
             let status = steps::latest_state(&*mapreduce, job, &*terminal()).await?;
-            show(&status, format)?;
+            show(&status, format, TaskCounters::Shown)?;
         }
         MrCommand::List { limit } => {
             let jobs = list(&*global.client().await?.mapreduce(), limit).await?;
@@ -231,7 +232,9 @@ async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode
 
 fn print_result(status: &JobState, format: Format, is_python: bool) -> anyhow::Result<ExitCode> {
     if status.summary.phase == Phase::Succeeded {
-        show(status, format)?;
+        // Scripts read the counters from a pipe. A person has their sums above them, and `mr show`.
+        let is_terminal = std::io::stdout().is_terminal();
+        show(status, format, if is_terminal { TaskCounters::Hidden } else { TaskCounters::Shown })?;
         return Ok(ExitCode::SUCCESS);
     }
     if format == Format::Json {
@@ -245,7 +248,14 @@ fn print_result(status: &JobState, format: Format, is_python: bool) -> anyhow::R
     bail!(message);
 }
 
-fn show(status: &JobState, format: Format) -> anyhow::Result<()> {
+/// Whether a job's status lists the counters that every task keeps, beside the job's own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TaskCounters {
+    Shown,
+    Hidden,
+}
+
+fn show(status: &JobState, format: Format, task_counters: TaskCounters) -> anyhow::Result<()> {
     for message in status.warning_messages() {
         warn(message);
     }
@@ -275,6 +285,9 @@ fn show(status: &JobState, format: Format) -> anyhow::Result<()> {
     // The warnings name the files and keys.
     let groups = status.counters.0.iter();
     for (group, counters) in groups.filter(|(group, _)| !Counters::is_about_data(group)) {
+        if group == Counters::TASK && task_counters == TaskCounters::Hidden {
+            continue;
+        }
         for (name, value) in counters {
             println!("counter    {} = {value}", plain(format!("{group}.{name}")));
         }

@@ -50,6 +50,7 @@ fn of_member(member: &MemberReport) -> Value {
         "disks": member.disks,
         "workers": member.workers,
         "memory": member.memory,
+        "processor": member.processor,
         "relays": member.zone.as_ref().map(|zone| &zone.relays),
     })
 }
