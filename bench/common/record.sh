@@ -6,6 +6,7 @@
 # BENCH_ONEFOLD    the product's program, if it is not to be built here
 # BENCH_EXTRA      further arguments for the one program that is named
 # BENCH_BUSY       on a machine that is not idle: "mark" the result (default), or "refuse" to measure
+# BENCH_ETCD_VERSION   the etcd to build from Go's module proxy (default: v3.7.5), "none" for the system's
 root=$(cd ../.. && pwd)
 results=${BENCH_RESULTS:-$root/target/measurements}
 data=${BENCH_DATA_DIR:-${TMPDIR:-/tmp}}
@@ -115,6 +116,13 @@ go_program() {
     rm -r "$module"
   fi
   [ ! -x "$program" ] || echo "$program"
+}
+
+# A current etcd, or else the system's.
+current_etcd() {
+  local program
+  program=$(go_program etcd go.etcd.io/etcd/server/v3 "${BENCH_ETCD_VERSION:-v3.7.5}")
+  echo "${program:-$(etcd_program)}"
 }
 
 # SeaweedFS has no versions that Go knows, so this names a commit.

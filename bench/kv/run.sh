@@ -7,8 +7,7 @@
 #
 # All connections have TLS. With --plain in BENCH_EXTRA none has, and ZooKeeper is measured too.
 #
-# BENCH_ETCD_VERSION   the etcd to build from Go's module proxy (default: v3.7.5), "none" for the system's
-# BENCH_APISERVER      a kube-apiserver, for `kubernetes` (default: the one on the path)
+# BENCH_APISERVER   a kube-apiserver, for `kubernetes` (default: the one on the path)
 #
 # The other settings are those of bench/common/record.sh.
 set -euo pipefail
@@ -16,14 +15,6 @@ cd "$(dirname "$0")"
 . ../common/record.sh
 # Thousands of connections, at the servers as well.
 ulimit -n "$(ulimit -Hn)"
-etcd_version=${BENCH_ETCD_VERSION:-v3.7.5}
-
-# A current etcd, or else the system's.
-current_etcd() {
-  local program
-  program=$(go_program etcd go.etcd.io/etcd/server/v3 "$etcd_version")
-  echo "${program:-$(etcd_program)}"
-}
 
 # ZooKeeper from the system's packages; nothing where there is none.
 zookeeper_jar() {

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import etcd
 from network import Network
 from nodes import wait_until
 from sites import BUCKET, Cluster, Node, running
@@ -27,29 +28,36 @@ SNAPSHOT_MIB = 90
 PLAIN_PORT = 7900
 
 
-def round_trips(cluster: Cluster, request: Callable[[], object]) -> float:
+def round_trips(network: Network, request: Callable[[], object]) -> float:
     """The median time of a request, in round trips between the near sites."""
     seconds = []
     for _ in range(TRIES):
         began = time.monotonic()
         request()
         seconds.append(time.monotonic() - began)
-    return statistics.median(seconds) / (2 * cluster.network.one_way_seconds("A", "B"))
+    return statistics.median(seconds) / (2 * network.one_way_seconds("A", "B"))
 
 
-def costs_at(cluster: Cluster, node: Node) -> dict[str, float]:
+def costs_of_keys(node: Node) -> dict[str, float]:
     lease = node.etcd("lease/grant", TTL=600)["ID"]
     requests: dict[str, Callable[[], object]] = {
         "etcd put": lambda: node.etcd("kv/put", key=b"key", value=bytes(256)),
         "etcd get": lambda: node.etcd("kv/range", key=b"key"),
         "etcd get, serializable": lambda: node.etcd("kv/range", key=b"key", serializable=True),
         "keep-alive of a lease": lambda: node.etcd("lease/keepalive", ID=lease),
+    }
+    return {name: round_trips(node.network, request) for name, request in requests.items()}
+
+
+def costs_at(cluster: Cluster, node: Node) -> dict[str, float]:
+    requests: dict[str, Callable[[], object]] = {
         "S3 put of 1 KiB": lambda: node.s3("PUT", "small", bytes(1 << 10)),
         "S3 put of 100 KiB": lambda: node.s3("PUT", "medium", bytes(100 << 10)),
         "S3 get": lambda: node.s3("GET", "medium"),
         "S3 get, 10 s stale": lambda: node.s3("GET", "medium", stale_seconds=10),
     }
-    costs = {name: round_trips(cluster, request) for name, request in requests.items()}
+    costs = costs_of_keys(node)
+    costs |= {name: round_trips(node.network, request) for name, request in requests.items()}
     costs["new file in a mount"] = cost_of_new_file(cluster, node, LATER_BUCKET)
     costs["the same, first bucket"] = cost_of_new_file(cluster, node, BUCKET)
     return costs
@@ -61,7 +69,7 @@ def cost_of_new_file(cluster: Cluster, node: Node, bucket: str) -> float:
     node.command("fs", "mount", f"/{bucket}", str(folder), "--background")
     names = (folder / f"{node.site}-{number}" for number in itertools.count())
     try:
-        return round_trips(cluster, lambda: next(names).write_bytes(bytes(1 << 10)))
+        return round_trips(node.network, lambda: next(names).write_bytes(bytes(1 << 10)))
     finally:
         subprocess.run(["umount", folder], check=True)
 
@@ -69,10 +77,15 @@ def cost_of_new_file(cluster: Cluster, node: Node, bucket: str) -> float:
 def measure_requests(cluster: Cluster) -> None:
     cluster.lead_from("A")
     cluster.nodes[0].command("fs", "mkdir", f"/{LATER_BUCKET}")
-    columns = [costs_at(cluster, cluster.first_at(site)) for site in "ABC"]
-    print(f"{'round trips, from site':<24}" + "".join(f"{site:>6}" for site in "ABC"))
+    print("Each figure is a time in round trips between A and B, at a node of that site.\n")
+    print("| request | system | A | B | C |\n| --- | --- | ---: | ---: | ---: |")
+    print_rows("onefold", [costs_at(cluster, cluster.first_at(site)) for site in "ABC"])
+
+
+def print_rows(system: str, columns: list[dict[str, float]]) -> None:
     for name in columns[0]:
-        print(f"{name:<24}" + "".join(f"{column[name]:6.1f}" for column in columns))
+        figures = " | ".join(f"{column[name]:.2f}" for column in columns)
+        print(f"| {name} | {system} | {figures} |")
 
 
 def plain_tcp_seconds(network: Network, source: str, target: str) -> float:
@@ -142,11 +155,17 @@ def main() -> None:
     parser.add_argument("measurement", choices=MEASUREMENTS)
     parser.add_argument("--nodes", default="ABC", help="the site of each node")
     parser.add_argument("--data-dir", type=Path)
+    parser.add_argument("--etcd", type=Path, help="also measure the requests at this etcd")
     arguments = parser.parse_args()
+    if arguments.etcd and (arguments.measurement, arguments.nodes) != ("requests", "ABC"):
+        parser.error("--etcd is only for the requests, with one node at each of A, B and C")
     network = Network("ABCD", ONE_WAY_MS)
     with tempfile.TemporaryDirectory(dir=arguments.data_dir) as folder:
         with running(network, arguments.program, Path(folder), arguments.nodes) as cluster:
             MEASUREMENTS[arguments.measurement](cluster)
+        if arguments.etcd:
+            with etcd.running(network, arguments.etcd, Path(folder), "ABC") as members:
+                print_rows("etcd", [costs_of_keys(member) for member in members])
 
 
 if __name__ == "__main__":
