@@ -7,6 +7,7 @@
 //! Writes gather in a buffer first, and are sealed together. A key that is written often is then sealed once, a page
 //! is rewritten once for many keys, and reading a recent key takes no cipher.
 
+mod leaf;
 mod page;
 mod scan;
 mod tree;
@@ -89,7 +90,7 @@ impl SealedTable {
                 Some(value) => self.now.put(&mut sealed, name, value),
                 None => sealed.delete(name),
             }
-            changes.push(tree::Change { key, is_present: value.is_some() });
+            changes.push(leaf::Change { key, is_present: value.is_some() });
         }
         tree::change(&self.now, &changes, &mut sealed)?;
         self.below.write(sealed)?;
@@ -143,12 +144,20 @@ impl Records {
     }
 
     fn page(&self, id: PageId) -> Result<Page, TableError> {
+        let Some(stored) = self.stored_page(id)? else { return Ok(Page::default()) };
+        Page::decode(&stored).ok_or_else(|| self.lost_page())
+    }
+
+    /// Nothing for the root of an empty table.
+    fn stored_page(&self, id: PageId) -> Result<Option<Bytes>, TableError> {
         match self.read(&id.name())? {
-            None if id == ROOT => Ok(Page::default()),
-            found => found
-                .and_then(|it| Page::decode(&it))
-                .ok_or_else(|| self.corrupt("a page of its keys is lost")),
+            None if id != ROOT => Err(self.lost_page()),
+            found => Ok(found),
         }
+    }
+
+    fn lost_page(&self) -> TableError {
+        self.corrupt("a page of its keys is lost")
     }
 
     fn corrupt(&self, reason: &str) -> TableError {

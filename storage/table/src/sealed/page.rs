@@ -4,9 +4,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// Each new key writes its page anew; and from 1 KiB on the table below would keep a page apart.
-const PAGE_BYTES: usize = 900;
+pub(super) const PAGE_BYTES: usize = 900;
 /// What an entry takes beside its key, about.
-const ENTRY_BYTES: usize = 6;
+pub(super) const ENTRY_BYTES: usize = 6;
 /// A page is not split into smaller ones than this, however long its keys.
 const ENTRIES_MIN: usize = 2;
 
@@ -34,13 +34,14 @@ pub(super) struct Entry {
 pub(super) struct Page(pub(super) Vec<Entry>);
 
 /// An entry as it is stored: how much its key shares with the one before, and the rest.
-type Stored<'a> = (usize, &'a [u8], Option<PageId>);
+pub(super) type Stored<'a> = (usize, &'a [u8], Option<PageId>);
+
+/// The length of the beginning that two keys have in common.
+pub(super) fn shared_bytes(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(a, b)| a == b).count()
+}
 
 impl Page {
-    pub(super) fn is_leaf(&self) -> bool {
-        self.0.first().is_none_or(|entry| entry.child.is_none())
-    }
-
     /// The last entry that is not behind the key, or the first.
     pub(super) fn place_of(&self, key: &[u8]) -> usize {
         self.0.partition_point(|entry| entry.key <= key).saturating_sub(1)
@@ -48,8 +49,7 @@ impl Page {
 
     fn stored(&self) -> impl Iterator<Item = Stored<'_>> {
         self.0.iter().scan(&[][..], |before, Entry { key, child }| {
-            let shared =
-                std::mem::replace(before, key).iter().zip(key).take_while(|(a, b)| a == b).count();
+            let shared = shared_bytes(std::mem::replace(before, key), key);
             Some((shared, &key[shared..], *child))
         })
     }

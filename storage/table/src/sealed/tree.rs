@@ -3,16 +3,12 @@
 use bytes::Bytes;
 
 use super::Records;
+use super::leaf::{Change, Leaf};
 use super::page::{Entry, Page, PageId, ROOT};
 use crate::{Batch, TableError};
 
 /// The record with the number of the page that was made last.
 const LAST_PAGE: &[u8] = b"n";
-
-pub(super) struct Change {
-    pub(super) key: Bytes,
-    pub(super) is_present: bool,
-}
 
 /// Adds to `batch` what `changes`, by ascending key, do to the pages.
 pub(super) fn change(
@@ -44,15 +40,18 @@ struct Edit<'a> {
 }
 
 impl Edit<'_> {
-    /// What becomes of a page, if it does not stay as it is. Those below it are stored.
+    /// What becomes of a page, if its parent has to store that. Those below it are stored.
     fn changed(&mut self, id: PageId, mut changes: &[Change]) -> Result<Option<Page>, TableError> {
         if changes.is_empty() {
             return Ok(None);
         }
-        let page = self.records.page(id)?;
-        if page.is_leaf() {
-            return Ok(changed_leaf(page, changes));
+        let Some(stored) = self.records.stored_page(id)? else {
+            return self.changed_leaf(id, Leaf::default(), changes);
+        };
+        if let Some(leaf) = Leaf::of(&stored) {
+            return self.changed_leaf(id, leaf, changes);
         }
+        let page = Page::decode(&stored).ok_or_else(|| self.records.lost_page())?;
         let (mut after, mut is_changed) = (Vec::with_capacity(page.0.len() + 1), false);
         let mut entries = page.0.into_iter().peekable();
         while let Some(entry) = entries.next() {
@@ -75,6 +74,24 @@ impl Edit<'_> {
             first.key.clear();
         }
         Ok(is_changed.then_some(Page(after)))
+    }
+
+    /// A leaf that stays one page is stored at once, since its parent does not change.
+    fn changed_leaf(
+        &mut self,
+        id: PageId,
+        mut leaf: Leaf,
+        changes: &[Change],
+    ) -> Result<Option<Page>, TableError> {
+        let is_changed = leaf.apply(changes).ok_or_else(|| self.records.lost_page())?;
+        if !is_changed {
+            return Ok(None);
+        }
+        if leaf.is_one_page() {
+            self.records.put(self.batch, id.name(), &leaf.encode());
+            return Ok(None);
+        }
+        leaf.to_page().map(Some).ok_or_else(|| self.records.lost_page())
     }
 
     /// Puts pieces in the place of a page whose keys begin at `from`, and says where they are.
@@ -108,16 +125,4 @@ impl Edit<'_> {
         };
         Ok(PageId(*self.last_page.insert(last + 1)))
     }
-}
-
-fn changed_leaf(page: Page, changes: &[Change]) -> Option<Page> {
-    let (mut after, mut is_changed) = (Vec::with_capacity(page.0.len() + changes.len()), false);
-    let mut entries = page.0.into_iter().peekable();
-    for Change { key, is_present } in changes {
-        after.extend(std::iter::from_fn(|| entries.next_if(|entry| entry.key < key)));
-        is_changed |= entries.next_if(|entry| entry.key == key).is_some() != *is_present;
-        after.extend(is_present.then(|| Entry { key: key.clone(), child: None }));
-    }
-    after.extend(entries);
-    is_changed.then_some(Page(after))
 }
