@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ChunkRecord, ChunkState, Digest};
 
-/// With `auto`, a shorter chunk keeps its copies: the headers of its fragments would eat much of the gain.
+/// With `auto`, a shorter chunk keeps its copies unless a code is safer: the headers of its fragments would eat much of
+/// the gain.
 const CODED_BYTES_MIN: u64 = 256 << 10;
 
 /// One fragment of a chunk.
@@ -60,6 +61,7 @@ impl Coding {
 /// the two survives more depends on the cluster: on a single node, `copies` is one copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Wanted {
+    /// The setting that holds for a chunk of any length: a code, or `auto` where that is safer than copies.
     code: Option<Storage>,
     other: Option<Storage>,
 }
@@ -69,6 +71,11 @@ impl Wanted {
     #[must_use]
     pub fn and(self, more: Self) -> Self {
         Self { code: self.code.max(more.code), other: self.other.max(more.other) }
+    }
+
+    /// The same for a short chunk that is to be coded too, if this is `auto` alone.
+    pub fn at_any_length(self) -> Option<Self> {
+        (self == Storage::Auto.into()).then_some(Self { code: Some(Storage::Auto), ..self })
     }
 
     /// One or two settings.

@@ -37,6 +37,10 @@ pub(super) const ABANDONED_AFTER_MS: u64 = LEASE_MS + 2_000;
 /// and at this age, if the code that its bucket names survives more than its copies do.
 const CODED_AFTER_MS: u64 = 30_000;
 
+/// The same age where `auto` means such a code. It is the default, and a trickle of small files is not to make many
+/// tiny chunks.
+const AUTO_CODED_AFTER_MS: u64 = 120_000;
+
 /// Open chunks that are looked at in one step.
 const OPEN_PAGE: usize = 500;
 
@@ -102,6 +106,7 @@ impl<H: Host> Master<H> {
         let leaving = self.host.leaving();
         let candidates = self.state(term).servers.candidates(self.now(), &leaving);
         let (nodes, mut targets) = (self.nodes(term), BTreeMap::new());
+        let codes_short_chunks = nodes.is_auto_safer_than_copies();
         let (mut after, mut open, mut due) = (None, BTreeSet::new(), Vec::new());
         loop {
             let chunks = query.open_chunks(after, OPEN_PAGE)?;
@@ -111,8 +116,8 @@ impl<H: Host> Master<H> {
                 open.insert(chunk);
                 let Some(layout) = query.layout(chunk)? else { continue };
                 let (record, mut class) = (&layout.record, layout.class());
-                if layout.coding.is_some() {
-                    // It grows by whole stripes, so it will not be too short.
+                // A coded chunk grows by whole stripes, so it will not be too short.
+                if layout.coding.is_some() || codes_short_chunks && record.references > 0 {
                     class.0 = layout.wanted;
                 }
                 let target = *targets.entry(class).or_insert_with(|| nodes.target(class, false));
@@ -267,6 +272,9 @@ impl<H: Host> Master<H> {
         // If another leader has sealed it, it may have other files by now.
         if let Reply::Chunk { record: Some(record), changed: true, .. } = finished {
             self.notify_sealed(term, &Layout { record, ..layout }).await;
+            if self.nodes(term).is_auto_safer_than_copies() {
+                self.code_if_short(chunk).await?;
+            }
         }
         Ok(())
     }
@@ -520,9 +528,14 @@ fn seal_as_garbage(layout: &Layout) -> Command {
 fn is_due_for(target: Option<Code>, layout: &Layout, (open_ms, idle_ms): (u64, u64)) -> bool {
     // The root does not see other groups' writes; their writers let go of idle chunks.
     let is_idle = layout.record.referenced_bytes > 0 && idle_ms >= CODED_AFTER_MS;
-    let is_weaker = layout.wanted != Storage::Auto.into()
-        && target.is_some_and(|code| code.parity() >= layout.record.replicas.len());
-    layout.coding.is_some() || is_idle || is_weaker && open_ms >= CODED_AFTER_MS
+    let is_auto = layout.wanted == Storage::Auto.into();
+    let (copies, age_max_ms) = if is_auto {
+        (CHUNK_REPLICAS, AUTO_CODED_AFTER_MS)
+    } else {
+        (layout.record.replicas.len(), CODED_AFTER_MS)
+    };
+    let is_weaker = target.is_some_and(|code| code.parity() >= copies);
+    layout.coding.is_some() || is_idle || is_weaker && open_ms >= age_max_ms
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! The survey: a slow look through all chunks, for what no report and no dead node points at. It
-//! moves replicas that could be kept better apart, and lets spare ones go.
+//! moves replicas that could be kept better apart, lets spare ones go, and finds short chunks that need a code.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -78,6 +78,7 @@ impl<H: Host> Master<H> {
             state.scheduler.targets(&nodes, &candidates)
         };
         let longlist = targets.longlist();
+        let codes_short_chunks = nodes.is_auto_safer_than_copies();
         for &chunk in &page {
             let Some(layout) = Query(&view).layout(chunk)? else { continue };
             let record = &layout.record;
@@ -85,6 +86,9 @@ impl<H: Host> Master<H> {
                 .survey
                 .examples
                 .extend(super::usage::tolerance(&layout, &nodes).map(|it| (it, chunk)));
+            if codes_short_chunks && layout.class().0 != layout.wanted {
+                self.code_if_short(chunk).await?;
+            }
             if layout.coding.is_none()
                 && let Some(node) = plan::surplus(chunk, record, &nodes)
             {

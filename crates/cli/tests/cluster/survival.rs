@@ -87,6 +87,33 @@ fn a_code_with_three_parity_fragments_survives_three_of_seven_nodes() {
     cluster.stop();
 }
 
+#[simulated]
+#[test]
+#[ignore = "slow"]
+fn a_small_file_on_nine_nodes_is_coded_to_survive_three() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let mut cluster = LocalCluster::start(here, 9);
+    wait_until(&mut cluster, here, "onefold fs groups | grep files/3");
+    let fill = "onefold fs mkdir /data; head -c 100K /dev/urandom >small; onefold fs put small /data/small";
+    must(&cluster, here, fill);
+    // An open chunk is coded after two minutes at the latest.
+    std::thread::sleep(std::time::Duration::from_secs(120));
+    wait_until(
+        &mut cluster,
+        here,
+        "onefold status | grep 'survive the loss of 3 disks or 3 nodes'",
+    );
+    // The census has had time to take the code back.
+    std::thread::sleep(std::time::Duration::from_secs(30));
+    must(
+        &cluster,
+        here,
+        "onefold fs storage | grep 'auto  *6+3'; onefold fs cat /data/small | cmp - small",
+    );
+    cluster.stop();
+}
+
 #[test]
 #[ignore = "waits for six nodes to get their groups"]
 fn a_moved_bucket_serves_without_its_former_group() {

@@ -128,6 +128,12 @@ impl Nodes {
         !self.remaining(present).covers(self.promise(other).unwrap_or_default())
     }
 
+    /// Whether `auto` promises more than copies keep, so that short chunks need its code too.
+    pub(crate) fn is_auto_safer_than_copies(&self) -> bool {
+        let code = self.code_for(Storage::Auto, None, false);
+        code.is_some_and(|code| code.parity() >= CHUNK_REPLICAS)
+    }
+
     /// The nodes for all files of a chunk, unless the candidates cannot keep the code's promise now.
     pub(crate) fn place(&self, code: Option<Code>, candidates: &[NodeId]) -> Option<Vec<NodeId>> {
         let (holders, tolerance) = self.choose(code, candidates)?;

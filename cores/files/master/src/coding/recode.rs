@@ -8,6 +8,7 @@
 //! leaves behind are in no record, and are found by the reports.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec;
 use alloc::vec::Vec;
 
 use futures_util::future::join_all;
@@ -15,7 +16,7 @@ use onefold_files_api::FilesError;
 use onefold_files_api::storage::Code;
 use onefold_files_erasure::FragmentId;
 use onefold_files_host::Host;
-use onefold_files_layout::{ChunkRecord, Class, Coding, Layout};
+use onefold_files_layout::{ChunkRecord, ChunkState, Class, Coding, Layout};
 use onefold_files_namespace::{Holders, Query, Reply, StorageCommand};
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, NodeId};
@@ -61,6 +62,20 @@ pub(crate) fn is_evacuating(query: &Query<'_>, nodes: &Nodes) -> Result<bool, Fi
 }
 
 impl<H: Host> Master<H> {
+    /// Has a sealed chunk coded that `auto` would leave with copies because it is short.
+    pub(crate) async fn code_if_short(&self, chunk: ChunkId) -> Result<(), FilesError> {
+        let view = self.host.view();
+        let layout = Query(&view).layout(chunk)?;
+        let Some(layout) = layout.filter(|layout| layout.record.state == ChunkState::Sealed) else {
+            return Ok(());
+        };
+        for (group, wanted) in Query(&view).claims_at_any_length(&layout)? {
+            let claim = StorageCommand::Claim { group, chunks: vec![(chunk, wanted)] };
+            self.host.run(&claim.into()).await?;
+        }
+        Ok(())
+    }
+
     /// Begins to recode as many chunks as the nodes have room for, unless repairs wait.
     pub(crate) fn start_recodes(&self, term: u64) -> Result<(), FilesError> {
         let (round, is_short) = {

@@ -53,6 +53,15 @@ pub(super) fn get_layout(view: &dyn View, chunk: ChunkId) -> Result<Option<Layou
     get_chunk(view, chunk)?.map(|record| layout_of(view, chunk, record)).transpose()
 }
 
+/// The groups whose files refer to a chunk.
+fn referring_groups(
+    view: &dyn View,
+    layout: &Layout,
+) -> Result<impl Iterator<Item = GroupId> + use<>, TableError> {
+    let pinning = pins_of(view, layout.chunk)?.into_iter().map(|pin| pin.group);
+    Ok(pinning.chain((layout.record.referenced_bytes > 0).then_some(ROOT)))
+}
+
 /// The class under which a chunk is listed.
 pub(crate) fn indexed_class(layout: &Layout) -> Option<Class> {
     let is_sealed = layout.record.state == ChunkState::Sealed;
@@ -89,11 +98,25 @@ impl Query<'_> {
     ) -> Result<Vec<(ChunkId, Wanted)>, FilesError> {
         let mut new = Vec::new();
         for &(chunk, wanted) in claims {
-            if Row::read(self.0, chunk)?.claim_of(group) != wanted {
+            let known = Row::read(self.0, chunk)?.claim_of(group);
+            if known != wanted && Some(known) != wanted.at_any_length() {
                 new.push((chunk, wanted));
             }
         }
         Ok(new)
+    }
+
+    /// The claims that get a chunk coded which `auto` leaves with copies only because it is short.
+    pub fn claims_at_any_length(
+        &self,
+        layout: &Layout,
+    ) -> Result<Vec<(GroupId, Wanted)>, FilesError> {
+        if layout.class().0 == layout.wanted {
+            return Ok(Vec::new());
+        }
+        let row = Row::read(self.0, layout.chunk)?;
+        let claim = |group| Some((group, row.claim_of(group).at_any_length()?));
+        Ok(referring_groups(self.0, layout)?.filter_map(claim).collect())
     }
 }
 
@@ -217,8 +240,7 @@ impl Chunks<'_, '_> {
             return Ok(());
         }
         let Some(before) = get_layout(self.table, chunk)? else { return Ok(()) };
-        let pinning = pins_of(self.table, chunk)?.into_iter().map(|pin| pin.group);
-        let groups = pinning.chain((before.record.referenced_bytes > 0).then_some(ROOT));
+        let groups = referring_groups(self.table, &before)?;
         row.claims = groups.map(|group| (group, row.claim_of(group))).collect();
         row.wanted =
             row.claims.iter().map(|(_, claim)| *claim).reduce(Wanted::and).unwrap_or(row.wanted);
