@@ -34,7 +34,7 @@ const ECHO_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a slow node waits for the leader before it reads its own replica after all.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Time between two attempts to read from the nearest holder again.
+/// Time between two attempts to read from the preferred holder again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shared calls under way. A command should not wait for a whole round of the leader's disk before it leaves.
@@ -84,7 +84,7 @@ pub(super) struct Holders {
     /// The holders that are asked first: for reads one that has answered, for commands the leader.
     reader: AtomicU64,
     leader: AtomicU64,
-    /// Whether a nearer holder than `reader` is being asked for a sign of life.
+    /// Whether the preferred holder, which is not the `reader`, is being asked for a sign of life.
     is_probing: AtomicBool,
     lookups: Batcher<Arc<Lookup>, Outcome<Answer>>,
     proposals: Batcher<Proposal, Forwarded>,
@@ -130,27 +130,27 @@ impl Holders {
                 Err(_) => return Err(FilesError::Unavailable { reason: self.late() }),
             }
         }
-        self.return_to_nearest();
+        self.return_to_preferred();
         let (request, wait) = ((self.id, lookup.clone(), consistency, seen), wait_of(lookup));
         let call = Call { request: &request, class: Class::Call, first: &self.reader, wait, until };
         Box::pin(self.ask::<LookUp>(call, &mut None)).await
     }
 
-    /// Has reads that have left for another zone come back, once the nearest holder answers again.
-    fn return_to_nearest(self: &Arc<Self>) {
+    /// Has reads come back to the first of the nearest holders, once that answers again. Each node's route begins with
+    /// another holder, so reads then stay in their zone and are spread over its replicas.
+    fn return_to_preferred(self: &Arc<Self>) {
         let Route::Remote(holders) = self.route.borrow().clone() else { return };
-        let nearest = holders.iter().min_by_key(|holder| self.peers.distance(**holder));
-        let Some(&nearest) = nearest.filter(|_| self.id != ROOT) else { return };
-        let reader = NodeId(self.reader.load(Ordering::Relaxed));
-        if self.peers.distance(reader) <= self.peers.distance(nearest)
-            || self.is_probing.swap(true, Ordering::Relaxed)
-        {
+        let preferred = holders.iter().min_by_key(|holder| self.peers.distance(**holder));
+        let Some(&preferred) = preferred.filter(|_| self.id != ROOT) else { return };
+        let reader = self.reader.load(Ordering::Relaxed);
+        let has_left = reader != 0 && reader != preferred.get();
+        if !has_left || self.is_probing.swap(true, Ordering::Relaxed) {
             return;
         }
         let holders = self.clone();
         spawn(async move {
-            if holders.peers.answers(nearest, PROBE_INTERVAL).await {
-                holders.reader.store(nearest.get(), Ordering::Relaxed);
+            if holders.peers.answers(preferred, PROBE_INTERVAL).await {
+                holders.reader.store(preferred.get(), Ordering::Relaxed);
             }
             sleep(PROBE_INTERVAL).await;
             holders.is_probing.store(false, Ordering::Relaxed);
@@ -175,6 +175,7 @@ impl Holders {
         // Whatever else is ready to run may have requests for the same call.
         yield_now().await;
         for (earlier_calls, batch) in std::iter::from_fn(|| self.lookups.take()).enumerate() {
+            self.return_to_preferred();
             let first = self.first_for_lookups(batch.requests.len(), earlier_calls);
             let (request, wait, until) = ((self.id, batch.requests), Duration::ZERO, batch.until);
             let call = Call { request: &request, class: Class::Call, first, wait, until };
@@ -389,6 +390,31 @@ mod tests {
         let ask = |_| holders.look_up(&lookup, Consistency::Linearizable, LogIndex::ZERO, until);
         let answers = join_all((0..count).map(ask)).await;
         answers.into_iter().map(|answer| answer.unwrap().unwrap().1.get()).collect()
+    }
+
+    #[tokio::test]
+    async fn lookups_return_to_the_first_holder_of_the_route() {
+        let nodes = [1, 2].map(NodeId);
+        let peers = Peers::new(identity(NodeId(4)), Limits::default());
+        let stop = CancellationToken::new();
+        for node in nodes {
+            let server = Server::bind("127.0.0.1:0").await.unwrap();
+            peers.set_address(node, server.local_address().to_string());
+            tokio::spawn(server.serve(
+                identity(node),
+                replica(node, &Arc::default()),
+                stop.clone(),
+            ));
+        }
+        let (_router, route) = watch::channel(Route::Remote(nodes.into()));
+        let holders = Arc::new(Holders::new(GroupId(100), peers, route));
+        holders.reader.store(2, Ordering::Relaxed);
+        let returning = async {
+            while answering(&holders, 1).await != [1] {
+                sleep(LATE_AFTER).await;
+            }
+        };
+        tokio::time::timeout(LONG, returning).await.expect("node 1 is asked again");
     }
 
     #[tokio::test]
