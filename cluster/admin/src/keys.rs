@@ -57,6 +57,8 @@ pub struct S3KeyDetails {
     pub expires_s: Option<u64>,
     /// The access key by which policies know it, if it has replaced that one.
     pub acts_as: Option<String>,
+    /// The user for whom it was made. It works only while that very user exists.
+    pub made_for: Option<String>,
 }
 
 /// The details of keys.

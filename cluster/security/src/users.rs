@@ -67,7 +67,7 @@ pub(crate) async fn current(control: &AccessControl) -> Result<Arc<Directory>, R
 pub(crate) fn absent(kind: &str, name: &str) -> RemoteError {
     RemoteError::new(
         RemoteCode::NotFound,
-        format!("there is no {kind} {name:?}; `onefold {kind} add` makes one"),
+        format!("there is no {kind} {name:?}; `onefold {kind} create` makes one"),
     )
 }
 

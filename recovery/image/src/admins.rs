@@ -3,12 +3,14 @@
 //! A standby or the target of a restore keeps its own administrators: without them nobody could log in there. But
 //! an administrator whom the other cluster lacks may also be one whom it has removed. So each removal of a
 //! user leaves a record, which images carry.
+//!
+//! An administrator whom both have is one person with two records, and keeps the access keys of both.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use onefold_records::schema;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::records;
 use crate::{ImageError, Source};
@@ -87,6 +89,33 @@ fn kept(
     Ok(kept)
 }
 
+/// Gives the access keys of the source's administrators to their namesakes, whose records the target has `kept`.
+/// A key names its user by number, and would else work nowhere.
+pub(crate) fn adopt_access_keys(source: &mut Records, target: &Records, kept: &BTreeSet<String>) {
+    let theirs = admins(source);
+    let mut successors = Vec::new();
+    for (name, own_number) in admins(target) {
+        let is_kept = kept.contains(&format!("{USERS}{name}"));
+        let was_removed = kept.contains(&format!("{REMOVED}{name}"));
+        if let Some(number) = theirs.get(name).filter(|_| is_kept && !was_removed) {
+            successors.push((json!([name, number]), json!([name, own_number])));
+        }
+    }
+    if successors.is_empty() {
+        return;
+    }
+    for (key, value) in source {
+        if !key.starts_with(schema::ACCESS_KEYS.prefix.as_bytes()) {
+            continue;
+        }
+        let Ok(mut record) = serde_json::from_slice::<Value>(value) else { continue };
+        if let Some((_, successor)) = successors.iter().find(|(user, _)| record["user"] == *user) {
+            record["user"] = successor.clone();
+            *value = record.to_string().into();
+        }
+    }
+}
+
 fn undecided(name: &str) -> ImageError {
     ImageError::Refused(format!(
         "the source's record \"{REMOVED}{name}\" is damaged, so nobody knows whether this cluster's administrator \
@@ -131,8 +160,6 @@ fn removal<'a>(records: &'a Records, name: &str) -> Removal<'a> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     /// A cluster that has the administrator `ada` with one number, and has removed her with another.
@@ -153,6 +180,22 @@ mod tests {
         let mut records = site(None, Some(1));
         records.insert(format!("{USERS}ada").into(), record.to_string().into());
         records
+    }
+
+    #[test]
+    fn an_access_key_passes_only_from_an_administrator_to_a_namesake_who_was_never_removed() {
+        let key = Bytes::from(format!("{}app", schema::ACCESS_KEYS.prefix));
+        let number_after_load = |mut source: Records, target: Records| {
+            source.insert(key.clone(), json!({ "user": ["ada", 1] }).to_string().into());
+            let kept = kept(&source, &target, false, None).unwrap();
+            adopt_access_keys(&mut source, &target, &kept);
+            serde_json::from_slice::<Value>(&source[&key]).unwrap()["user"][1].clone()
+        };
+        assert_eq!(number_after_load(site(Some(1), None), site(Some(2), None)), 2);
+        assert_eq!(number_after_load(site(Some(1), None), site(None, None)), 1);
+        assert_eq!(number_after_load(site(Some(1), None), site(Some(2), Some(1))), 1);
+        assert_eq!(number_after_load(site(Some(3), Some(1)), site(Some(2), None)), 1);
+        assert_eq!(number_after_load(changed("reader", 1), site(Some(2), None)), 1);
     }
 
     #[test]

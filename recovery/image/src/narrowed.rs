@@ -66,8 +66,16 @@ fn have_shared_past(source: &Records, target: &Records) -> bool {
         let number = json_of(theirs)["number"].as_u64().filter(|number| *number != 0);
         key.starts_with(schema::REVOCATIONS.prefix.as_bytes())
             || number.is_some() && number == json_of(ours)["number"].as_u64()
-            || key.starts_with(schema::ACCESS_KEYS.prefix.as_bytes()) && theirs == ours
+            || key.starts_with(schema::ACCESS_KEYS.prefix.as_bytes())
+                && without_user(theirs) == without_user(ours)
     })
+}
+
+/// An access key's record without its user, whom each site may know by a number of its own.
+fn without_user(record: &[u8]) -> Result<Value, &[u8]> {
+    let mut key: serde_json::Map<_, _> = serde_json::from_slice(record).map_err(|_| record)?;
+    key.remove("user");
+    Ok(key.into())
 }
 
 fn json_of(record: &[u8]) -> Value {

@@ -136,6 +136,7 @@ impl S3Keys {
             details.created_s = stored.created_s;
             details.expires_s = stored.expires_s;
             details.acts_as = stored.acts_as;
+            details.made_for = stored.user.map(|(name, _)| name);
             list.keys.insert(access_key, details);
         }
         Ok(list)

@@ -19,7 +19,7 @@ pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
 use crate::changes::Positions;
 use crate::records::{self, held, is_among};
-use crate::{Copier, Damage, Image, ImageError, Sink, Source, Step, revocations};
+use crate::{Copier, Damage, Image, ImageError, Sink, Source, Step, admins, revocations};
 
 /// What a restore leaves of a target's records that its image lacks: the keys to the cluster.
 const LOGINS: [&str; 2] = ["s3/", "security/"];
@@ -160,6 +160,7 @@ impl Plan<'_> {
             }
             let revoked_by_source = revocations::list_in(&wanted);
             revocations::uphold(&mut wanted, &has);
+            admins::adopt_access_keys(&mut wanted, &has, own);
             let is_own = |key: &[u8]| str::from_utf8(key).is_ok_and(|key| own.contains(key));
             // A restore would otherwise end the login of the administrator who runs it.
             let is_merged = |key: &[u8]| {
