@@ -168,6 +168,9 @@ impl Reconciler {
                 {
                     self.failures.insert(group, failure);
                 }
+                if let Some(replica) = self.member.host.group(group) {
+                    replica.set_keyspace_name(&record.name);
+                }
                 if let Some(kv) = self.replicas.get(&group) {
                     kv.configure(bounded(self.config.kv, &record.limits));
                 }

@@ -16,7 +16,7 @@ use crate::command::{AnswerSize, Command, Consistency};
 use crate::host::ShutdownGuard;
 use crate::shared::cell::GroupCell;
 use crate::shared::inbox::Event;
-use crate::shared::{Shared, Unanswered, full_nodes};
+use crate::shared::{Shared, Unanswered, full_nodes, lock};
 use crate::{
     ChangeError, GroupStatus, Pause, ProposeError, ReadError, TransferError, change, clock,
     propose, read,
@@ -43,6 +43,11 @@ impl Group {
     /// The group's number.
     pub fn id(&self) -> GroupId {
         self.cell.id
+    }
+
+    /// Has the node's log call the group by the name of its keyspace.
+    pub fn set_keyspace_name(&self, name: &str) {
+        *lock(&self.cell.keyspace_name) = Some(name.to_owned());
     }
 
     /// Replicates a command and answers what the state machine answered.

@@ -8,7 +8,7 @@ use onefold_transport::LogThrottle;
 use onefold_types::{GroupId, NodeId};
 
 use crate::divergence::Finding;
-use crate::shared::Shared;
+use crate::shared::{Shared, lock};
 
 /// Remembers what was logged of what others send, so that they cannot fill the log.
 pub(super) struct Notices {
@@ -23,7 +23,7 @@ impl Notices {
 
     pub(super) fn log(&mut self, shared: &Shared, notice: Notice<'_>) {
         match notice {
-            Notice::Role(group, change) => role_changed(group, change),
+            Notice::Role(group, change) => role_changed(shared, group, change),
             Notice::Compacted(group, through) => {
                 tracing::debug!(%group, %through, "compacted the log");
             }
@@ -96,19 +96,29 @@ impl Notices {
     }
 }
 
-fn role_changed(name: GroupId, RoleChange { role, term, leader }: RoleChange) {
+/// What a group is called in the log. A node starts its keyspaces before it can read their names.
+fn name_of(shared: &Shared, group: GroupId) -> String {
+    if !group.is_keyspace() {
+        return format!("the group {group}");
+    }
+    let name = shared.groups.get(group).and_then(|cell| lock(&cell.keyspace_name).clone());
+    name.map_or_else(|| "a keyspace".to_owned(), |name| format!("the keyspace {name}"))
+}
+
+fn role_changed(shared: &Shared, id: GroupId, RoleChange { role, term, leader }: RoleChange) {
+    let name = name_of(shared, id);
     // The number beside the name is for programs that read logs.
-    let group = name.get();
+    let group = id.get();
     match (role, leader) {
-        (Role::Leader, _) => tracing::info!(group, %term, "leads the group {name}"),
+        (Role::Leader, _) => tracing::info!(group, %term, "leads {name}"),
         (Role::Follower, Some(leader)) => {
-            tracing::info!(group, %term, "follows node {leader} in the group {name}");
+            tracing::info!(group, %term, "follows node {leader} in {name}");
         }
         (Role::Follower, None) => {
-            tracing::info!(group, %term, "knows no leader of the group {name}");
+            tracing::info!(group, %term, "knows no leader of {name}");
         }
         (Role::PreCandidate | Role::Candidate, _) => {
-            tracing::debug!(group, %term, "stands for election in the group {name}");
+            tracing::debug!(group, %term, "stands for election in {name}");
         }
     }
 }

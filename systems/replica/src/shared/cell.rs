@@ -26,6 +26,8 @@ use crate::{
 pub(crate) struct GroupCell {
     pub(crate) id: GroupId,
     pub(crate) node: NodeId,
+    /// What users call it, if it holds a keyspace and the catalog has been read.
+    pub(crate) keyspace_name: Mutex<Option<String>>,
     /// The state in the table.
     pub(crate) generations: Arc<Generations>,
     /// Held while a generation is begun, or made the state.
@@ -74,6 +76,7 @@ impl GroupCell {
         let cell = Self {
             id: state.id(),
             node,
+            keyspace_name: Mutex::default(),
             generations: state.generations().clone(),
             applied: watch::Sender::new(state.applied()),
             gathered: AtomicU64::default(),
