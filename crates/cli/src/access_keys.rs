@@ -15,6 +15,22 @@ use crate::older_nodes::if_supported;
 use crate::output::{Format, print_outcome, print_rows, time};
 use crate::security::users::read_policy;
 
+/// The actions of `--read-only`.
+const READING: &[&str] = &["s3:Get*", "s3:List*"];
+
+/// The actions of `--objects-only`. Many clients create their bucket before each upload.
+const ON_OBJECTS: &[&str] = &[
+    "s3:Get*",
+    "s3:List*",
+    "s3:CreateBucket",
+    "s3:PutObject",
+    "s3:PutObject*Tagging",
+    "s3:PutObjectRetention",
+    "s3:PutObjectLegalHold",
+    "s3:DeleteObject*",
+    "s3:AbortMultipartUpload",
+];
+
 /// What can be done with access keys.
 #[derive(Subcommand)]
 pub enum KeyCommand {
@@ -59,11 +75,14 @@ pub struct CreateArgs {
     /// It may read, and change nothing.
     #[arg(long, env = "ONEFOLD_READ_ONLY")]
     read_only: bool,
+    /// It may read, write and delete objects, but not change who may use a bucket, nor its other settings.
+    #[arg(long, conflicts_with = "read_only")]
+    objects_only: bool,
     /// A bucket that it may use, of several if need be; without any, it may use all.
     #[arg(long, env = "ONEFOLD_BUCKET", value_name = "NAME", value_delimiter = ',')]
     bucket: Vec<String>,
     /// A file with a policy in IAM's language that says what it may do.
-    #[arg(long, env = "ONEFOLD_POLICY", value_name = "FILE", conflicts_with_all = ["read_only", "bucket"])]
+    #[arg(long, env = "ONEFOLD_POLICY", value_name = "FILE", conflicts_with_all = ["read_only", "objects_only", "bucket"])]
     policy: Option<PathBuf>,
     /// The account that it is of, which need not exist. Its buckets are its own; others let it into
     /// theirs by a bucket policy or an ACL.
@@ -116,6 +135,7 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         secret_key,
         loopback_only,
         read_only,
+        objects_only,
         bucket,
         policy,
         account,
@@ -129,20 +149,26 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         former = keys.into_iter().find(|key| key.access_key == *access_key);
     }
     let former = former.and_then(|key| key.policy);
+    let actions = read_only.then_some(READING).or(objects_only.then_some(ON_OBJECTS));
+    let is_limited = actions.is_some() || !bucket.is_empty();
     let policy = match policy {
         Some(file) => Some(read_policy(&file)?),
-        None => {
-            (read_only || !bucket.is_empty()).then(|| limits(read_only, &bucket, former.as_deref()))
-        }
+        None => is_limited.then(|| limits(actions, &bucket, former.as_deref())),
     };
     let new = NewS3Key { access_key, secret_key, loopback_only, policy };
     let asks_for_policy = new.policy.is_some();
     let key = match account {
-        None if let Some(user) = &user => client.create_user_key(user, new).await?,
-        None => client.create_s3_key(new).await?,
-        Some(account) => client.create_account_key(NewAccountKey { account, key: new }).await?,
+        None if let Some(user) = &user => client.create_user_key(user, new).await,
+        None => client.create_s3_key(new).await,
+        Some(account) => client.create_account_key(NewAccountKey { account, key: new }).await,
     };
+    let key = key.map_err(crate::usage::if_invalid)?;
     print_key(&key, format)?;
+    for name in bucket.iter().filter(|name| !name.contains(['*', '?'])) {
+        if let Err(error) = onefold_files::validate_bucket_name(name) {
+            eprintln!("warning: the key opens nothing by --bucket {name:?}: {error}");
+        }
+    }
     match former {
         Some(policy) if key.policy.as_ref() != Some(&policy) => {
             eprintln!(
@@ -200,10 +226,15 @@ fn row(Listed { key, account, user, details }: &Listed) -> Vec<String> {
     let mut valid = if key.loopback_only { "on loopback" } else { "everywhere" }.to_owned();
     valid.extend(details.expires_s.map(|expires_s| format!(" until {}", date(expires_s))));
     let may = if key.policy.is_some() { "what its policy says" } else { "everything" };
+    let rights = match (user, &details.made_for) {
+        (Some(user), _) => format!("at most what {user} may"),
+        (None, Some(former)) => format!("nothing: it was made for a former user {former}"),
+        (None, None) => may.to_owned(),
+    };
     vec![
         key.access_key.clone(),
         valid,
-        user.as_ref().map_or(may.to_owned(), |user| format!("at most what {user} may")),
+        rights,
         account.clone(),
         details.created_s.map_or("-".to_owned(), date),
         details.last_used_s.map_or("-".to_owned(), date),
@@ -211,18 +242,17 @@ fn row(Listed { key, account, user, details }: &Listed) -> Vec<String> {
     ]
 }
 
-/// A policy that allows only reading, or only some buckets. The limit that is not given stays as in the `former` one.
-fn limits(read_only: bool, buckets: &[String], former: Option<&str>) -> String {
-    let actions = json!(["s3:Get*", "s3:List*"]);
+/// A policy that allows only some actions, or only some buckets. The limit that is not given stays as in the `former` one.
+fn limits(actions: Option<&[&str]>, buckets: &[String], former: Option<&str>) -> String {
     let of_bucket = |name| [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
     let resources: serde_json::Value = buckets.iter().flat_map(of_bucket).collect();
     let simple = former.and_then(only_statement);
     // In any other policy the two limits cannot be told apart, so the given one is added to it.
     if simple.is_none()
-        && read_only == buckets.is_empty()
+        && actions.is_some() == buckets.is_empty()
         && let Some(former) = former
     {
-        let denial = if read_only {
+        let denial = if let Some(actions) = actions {
             json!({ "Effect": "Deny", "NotAction": actions, "Resource": ["*"] })
         } else {
             json!({ "Effect": "Deny", "Action": ["s3:*"], "NotResource": resources })
@@ -231,8 +261,8 @@ fn limits(read_only: bool, buckets: &[String], former: Option<&str>) -> String {
     }
     let everything = || json!({ "Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"] });
     let mut statement = simple.unwrap_or_else(everything);
-    if read_only {
-        statement["Action"] = actions;
+    if let Some(actions) = actions {
+        statement["Action"] = json!(actions);
     }
     if !buckets.is_empty() {
         statement["Resource"] = resources;
@@ -271,10 +301,12 @@ mod tests {
         let allow = |action| json!({ "Effect": "Allow", "Action": action, "Resource": "*" });
         let former =
             json!({ "Statement": [allow("s3:GetObject"), allow("s3:ListBucket")] }).to_string();
-        for (read_only, buckets) in [(true, vec![]), (false, vec!["logs".to_owned()])] {
-            let narrowed = limits(read_only, &buckets, Some(&former));
+        for (actions, buckets) in
+            [(Some(READING), vec![]), (Some(ON_OBJECTS), vec![]), (None, vec!["logs".to_owned()])]
+        {
+            let narrowed = limits(actions, &buckets, Some(&former));
             onefold_authz::s3::check_key_policy(&narrowed).unwrap();
-            assert_eq!(limits(read_only, &buckets, Some(&narrowed)), narrowed);
+            assert_eq!(limits(actions, &buckets, Some(&narrowed)), narrowed);
             let policy: serde_json::Value = serde_json::from_str(&narrowed).unwrap();
             assert_eq!(policy["Statement"][0], allow("s3:GetObject"));
             assert_eq!(policy["Statement"][2]["Effect"], "Deny");

@@ -47,8 +47,8 @@ pub enum BenchCommand {
 #[derive(Args, Clone, Debug)]
 pub struct LoadArgs {
     /// Clients that work at once, each without a pause; several numbers are measured one after another.
-    #[arg(long, value_delimiter = ',', default_values_t = [1, 4, 16])]
-    clients: Vec<usize>,
+    #[arg(long, value_delimiter = ',', default_values_t = [1, 4, 16], value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    clients: Vec<u16>,
     /// How long each measurement takes.
     #[arg(long, default_value_t = 5, value_parser = crate::duration::seconds_within(1..=3600_u64))]
     seconds: u64,
@@ -56,7 +56,8 @@ pub struct LoadArgs {
 
 impl From<LoadArgs> for Load {
     fn from(arguments: LoadArgs) -> Self {
-        Self { clients: arguments.clients, duration: Duration::from_secs(arguments.seconds) }
+        let clients = arguments.clients.into_iter().map(usize::from).collect();
+        Self { clients, duration: Duration::from_secs(arguments.seconds) }
     }
 }
 

@@ -144,6 +144,11 @@ async fn command(data_dir: &Path, command: NodeCommand) -> anyhow::Result<()> {
 async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     // Listened to from the start, so that a signal while nodes start still stops them in order.
     let mut signals = StopSignals::listen()?;
+    let last = onefold_local::Ports::of(
+        arguments.nodes.unwrap_or(onefold_local::NODES_DEFAULT).saturating_sub(1),
+        arguments.base_port,
+    );
+    last.map_err(|error| crate::usage::WrongUsage(error.to_string()))?;
     let options = ClusterOptions {
         nodes: arguments.nodes,
         folder: arguments.data_dir,

@@ -73,7 +73,7 @@ pub struct DiskArgs {
     /// The node's number.
     node: u64,
     /// The disk's folder on that node's machine, as an absolute path.
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "DIR", value_parser = crate::usage::absolute_path)]
     path: String,
 }
 

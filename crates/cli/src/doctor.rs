@@ -158,8 +158,7 @@ impl Report {
         }
         if !self.skipped.is_empty() {
             let parts = self.skipped.join(" and ");
-            let why =
-                "the cluster has not reported them; it does so only to administrators and readers";
+            let why = "the cluster has not reported them; that takes a majority of its nodes, and an administrator or a reader";
             lines.push(format!("{:8} {parts}: {why}", "skipped"));
         }
         if !self.passed.is_empty() {

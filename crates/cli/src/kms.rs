@@ -50,7 +50,7 @@ pub async fn run(command: KmsCommand, client: &Client, format: Format) -> anyhow
             let mut new = NewNamedKey::default();
             new.name = name;
             new.vault_key = vault_key;
-            client.create_named_key(&new).await?;
+            client.create_named_key(&new).await.map_err(crate::usage::if_invalid)?;
             ("created", new.name)
         }
         KmsCommand::Rotate { name } => {

@@ -53,7 +53,7 @@ pub enum NodeCommand {
     /// and --replace says whose place the node takes.
     Add {
         /// Where the new node will be reached by the others.
-        #[arg(value_name = "HOST:PORT")]
+        #[arg(value_name = "HOST:PORT", value_parser = crate::usage::address)]
         address: String,
         /// Remove this node as soon as the new one has taken its place.
         #[arg(long, value_name = "NODE")]
@@ -153,7 +153,7 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             }
             wait(&client, node, Goal::Removed { force }).await?;
             warn_of_zone_loss(&client).await;
-            print_state(format, node, "removed", "its data directory can be deleted")
+            print_state(format, node, "removed", "its data directory is no longer needed")
         }
         NodeCommand::Drain { node, undo, no_wait } => {
             let (client, node) = (global.client().await?, NodeId(node));

@@ -90,7 +90,10 @@ fn absence(absent: &AbsentNode, is_automatic: bool) -> String {
                 duration(left)
             )
         }
-        Some(left) => format!("its replicas move to other nodes in {}", duration(left)),
+        Some(left) => format!(
+            "it counts as dead in {}, and its replicas then move to other nodes if there are any",
+            duration(left)
+        ),
         None if is_automatic => "it keeps its replicas, as --replace-dead-after is 0".to_owned(),
         None => "it keeps its replicas until `onefold upgrade finish` or `onefold node remove`"
             .to_owned(),

@@ -71,6 +71,7 @@ pub fn consequence(command: &Command) -> Option<String> {
         Command::User(UserCommand::Remove { name }) => {
             format!("removes the user {name} with its logins and access keys")
         }
+        Command::User(UserCommand::RevokeLogin(arguments)) => arguments.consequence(),
         Command::Group(GroupCommand::Remove { name }) => {
             format!("removes the group {name} with its rights")
         }
@@ -139,6 +140,9 @@ fn of_s3(command: &S3Command) -> Option<String> {
     Some(match command {
         S3Command::Key(KeyCommand::Remove { access_key }) => {
             format!("removes the access key {access_key}")
+        }
+        S3Command::Key(KeyCommand::Rotate { access_key, overlap }) if overlap.is_zero() => {
+            format!("ends the access key {access_key} at once")
         }
         S3Command::Kms(KmsCommand::Remove { name }) => {
             format!("removes the key {name}, whose objects can never be read again")

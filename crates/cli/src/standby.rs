@@ -73,7 +73,7 @@ pub enum StandbyCommand {
 #[group(required = true, multiple = true)]
 pub struct OtherSite {
     /// Peer addresses of some nodes of the other cluster.
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = crate::usage::address)]
     from: Vec<String>,
     /// An administrator's login at the other cluster, if that is encrypted. It also says where that is.
     #[arg(long, value_name = "FILE")]

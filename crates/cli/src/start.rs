@@ -29,7 +29,7 @@ use crate::security::flags::SecurityArgs;
 use crate::security::{login, plaintext_ports};
 use crate::size;
 use crate::store_options::StoreArgs;
-use crate::usage::WrongUsage;
+use crate::usage::{WrongUsage, split_address};
 use crate::watchdog::Watchdog;
 
 /// The least pace of copies that can be chosen, in bytes a second: a chunk takes a minute.
@@ -306,7 +306,7 @@ fn claim_plaintext_port(config: &NodeConfig) -> Option<std::fs::File> {
     if had_tls || !matches!(config.security.encryption, Encryption::Off) {
         return None;
     }
-    let (_, port) = split(&config.listen).ok()?;
+    let (_, port) = split_address(&config.listen).ok()?;
     plaintext_ports::claim(&login::usual_path()?, port)
 }
 
@@ -337,7 +337,7 @@ fn open_access_log(arguments: &StartArgs) -> anyhow::Result<Option<AccessLog>> {
 
 fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
     let listen = &arguments.listen;
-    let (host, _) = split(listen).context("--listen")?;
+    let (host, _) = split_address(listen).context("--listen")?;
     let or_port = |given: &Option<String>, port: u16| {
         given.clone().unwrap_or_else(|| format!("{host}:{port}"))
     };
@@ -353,7 +353,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         ("--s3-listen", &s3_listen),
         ("--http-listen", &http_listen),
     ] {
-        is_exposed |= !is_loopback(split(address).context(flag)?.0);
+        is_exposed |= !is_loopback(split_address(address).context(flag)?.0);
     }
     let security =
         arguments.security.config(is_exposed, &arguments.data_dir, &arguments.settings)?;
@@ -424,7 +424,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         );
     }
     for address in arguments.join.iter().chain(&arguments.advertise) {
-        let (_, port) = split(address).context("--join and --advertise")?;
+        let (_, port) = split_address(address).context("--join and --advertise")?;
         ensure_usage!(
             port != 0,
             "nobody can reach a node at {address}; give --join and --advertise real ports"
@@ -441,7 +441,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
 
 fn address_of_url(url: &str) -> anyhow::Result<String> {
     let address = url.split_once("://").map(|(_, address)| address.trim_end_matches('/'));
-    let address = address.filter(|it| !it.contains([',', '/']) && split(it).is_ok());
+    let address = address.filter(|it| !it.contains([',', '/']) && split_address(it).is_ok());
     Ok(address
         .with_context(|| {
             WrongUsage(format!(
@@ -491,8 +491,8 @@ fn place_name(text: &str) -> anyhow::Result<String> {
 
 fn route(text: &str) -> anyhow::Result<(String, String)> {
     let (known, dialled) = text.split_once('=').context("a route is written as KNOWN=DIALLED")?;
-    split(known)?;
-    split(dialled)?;
+    split_address(known)?;
+    split_address(dialled)?;
     Ok((known.to_owned(), dialled.to_owned()))
 }
 
@@ -503,18 +503,6 @@ fn add_brackets(address: &mut String) {
     {
         *address = format!("[{host}]:{port}");
     }
-}
-
-fn split(address: &str) -> Result<(&str, u16), WrongUsage> {
-    let is_host = |host: &str| {
-        !host.contains('/')
-            && host != "[]"
-            && host.starts_with('[') == host.ends_with(']')
-            && (host.starts_with('[') || !host.contains(':'))
-    };
-    onefold_types::address::split(address)
-        .filter(|(host, _)| is_host(host))
-        .ok_or_else(|| WrongUsage(format!("{address:?} is not an address; write it as HOST:PORT")))
 }
 
 fn stop_on_signals(
@@ -556,12 +544,12 @@ mod tests {
 
     #[test]
     fn addresses_need_host_and_port() {
-        assert!(matches!(split("h:1"), Ok(("h", 1))));
+        assert!(matches!(split_address("h:1"), Ok(("h", 1))));
         let mut addresses = ["::1:7000", "[::1]:7000"].map(String::from);
         addresses.iter_mut().for_each(add_brackets);
         assert_eq!(addresses, ["[::1]:7000"; 2]);
         for address in ["::1", "http://h:1", "[]:1", "[::1:1", "h", ":1", "h:", "h:99999"] {
-            assert!(split(address).is_err(), "{address}");
+            assert!(split_address(address).is_err(), "{address}");
         }
     }
 }

@@ -124,7 +124,7 @@ async fn add(arguments: AddArgs, client: &Client, format: Format) -> anyhow::Res
     webhook.authorities = arguments.ca_bundle.as_deref().map(read).transpose()?;
     webhook.buckets = arguments.buckets;
     webhook.batch = Some(arguments.batch);
-    client.add_webhook(&webhook, arguments.replace).await?;
+    client.add_webhook(&webhook, arguments.replace).await.map_err(crate::usage::if_invalid)?;
     let added = ListedWebhook::from(webhook);
     print_outcome(format, &added, &added.arn)
 }

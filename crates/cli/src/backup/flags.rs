@@ -59,6 +59,7 @@ impl TargetArgs {
         let flags = S3Flags { endpoint, region, profile, ca_bundle };
         let text = &self.target;
         let (target, role) = if text.starts_with("s3://") {
+            crate::usage::s3_location(text)?;
             let (s3, role) = Settings::load(flags, &environment)?.target(text)?;
             (BackupTarget::S3(s3.into()), role)
         } else {

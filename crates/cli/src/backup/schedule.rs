@@ -25,7 +25,7 @@ pub enum ScheduleCommand {
         #[command(flatten)]
         target: Box<TargetArgs>,
         /// How often, like 1h or 24h.
-        #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+        #[arg(long, value_name = "TIME", value_parser = interval)]
         every: Duration,
         /// When the first is due, which also sets the hour of the others [default: now].
         #[arg(long, value_name = "TIME", value_parser = moment)]
@@ -125,4 +125,10 @@ fn describe_retention(Retention { last, daily, weekly, monthly }: Retention) -> 
     let rules = [(last, "last"), (daily, "daily"), (weekly, "weekly"), (monthly, "monthly")];
     let rules = rules.iter().filter(|(count, _)| *count > 0);
     rules.map(|(count, name)| format!("{count} {name}")).collect::<Vec<_>>().join(", ")
+}
+
+fn interval(text: &str) -> anyhow::Result<Duration> {
+    let interval = duration::parse(text)?;
+    anyhow::ensure!(interval.as_secs() >= 1, "backups are at least a second apart");
+    Ok(interval)
 }

@@ -242,7 +242,7 @@ pub(super) async fn copy_one(
 ) -> anyhow::Result<()> {
     if !source.is_directory() {
         let place = target.file(source.file_name())?;
-        ensure!(*source != place, "{source} would be copied onto itself");
+        ensure_usage!(*source != place, "{source} would be copied onto itself");
         let options = CopyOptions { condition: Condition::InTree, ..CopyOptions::default() };
         match files.copy(source, &place, options).await {
             Err(FilesError::NoSuchKey { .. }) if recursive => {}
@@ -277,7 +277,7 @@ pub(super) async fn rename_one(
     (source, sources): (&FilePath, usize),
     target: &Target,
 ) -> anyhow::Result<()> {
-    ensure!(!source.is_bucket(), "a bucket cannot be moved; move what is in it");
+    ensure_usage!(!source.is_bucket(), "a bucket cannot be moved; move what is in it");
     if !source.is_directory() && file_exists(files, source).await? {
         let place = target.file(source.file_name())?;
         return Ok(

@@ -32,7 +32,7 @@ pub struct ExportArgs {
     #[arg(value_name = "/BUCKET[/FOLDER]", value_parser = folder)]
     source: FilePath,
     /// Where its content goes. The bucket is created if it is absent. The access key is found as AWS's tools find it.
-    #[arg(value_name = "s3://BUCKET[/FOLDER]")]
+    #[arg(value_name = "s3://BUCKET[/FOLDER]", value_parser = crate::usage::s3_location)]
     target: String,
     /// Keep copying changes until Ctrl-C or SIGTERM; then verify and end.
     #[arg(long)]

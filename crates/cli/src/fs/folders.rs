@@ -226,7 +226,7 @@ async fn restore(files: &Native, path: &FilePath, to: Option<&str>) -> anyhow::R
     let Some(to) = to else { return Ok(files.exchange(path).await?) };
     let to = super::uri::without_scheme(to);
     let place = if to.starts_with('/') { to.parse()? } else { FilePath::new(path.bucket(), to)? };
-    ensure!(
+    ensure_usage!(
         place.bucket() == path.bucket() && !place.is_bucket(),
         "{to} is not a file or directory in /{}, where {path} was; copy it from there",
         path.bucket()

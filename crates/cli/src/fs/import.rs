@@ -29,7 +29,7 @@ const PASS_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Args)]
 pub struct ImportArgs {
     /// The bucket, or a folder in it. The access key is found as AWS's tools find it.
-    #[arg(value_name = "s3://BUCKET[/FOLDER]")]
+    #[arg(value_name = "s3://BUCKET[/FOLDER]", value_parser = crate::usage::s3_location)]
     source: String,
     /// The bucket here, which is created if it is absent. Keys stay as they are.
     #[arg(value_name = "/BUCKET", value_parser = bucket)]

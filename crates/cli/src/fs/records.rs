@@ -69,7 +69,7 @@ pub(super) async fn append(
     format: Format,
 ) -> anyhow::Result<()> {
     let path: FilePath = path.parse()?;
-    ensure!(!path.is_directory(), "{path} is a folder; append to a file");
+    ensure_usage!(!path.is_directory(), "{path} is a folder; append to a file");
     let path = links::file_to_change(files, &path).await?;
     let mut done = Totals::default();
     if lines {
@@ -203,7 +203,7 @@ pub(super) async fn tail(
     follow: bool,
 ) -> anyhow::Result<()> {
     let mut path: FilePath = path.parse()?;
-    ensure!(!path.is_directory(), "{path} is a folder; name a file in it");
+    ensure_usage!(!path.is_directory(), "{path} is a folder; name a file in it");
     let plain: Files = files.clone();
     path = links::resolve_folders(&plain, &path).await?;
     let info = files.stat(path.bucket(), path.key()).await?;

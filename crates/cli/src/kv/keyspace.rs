@@ -120,7 +120,7 @@ async fn create(
 ) -> anyhow::Result<()> {
     let name = new.name.clone();
     let quota_bytes = new.limits.quota_bytes;
-    let mut info = client.create_keyspace(new).await?;
+    let mut info = client.create_keyspace(new).await.map_err(crate::usage::if_invalid)?;
     let serves =
         |info: &KeyspaceInfo| info.state == KeyspaceState::Active && info.unready.is_empty();
     if !serves(&info) {

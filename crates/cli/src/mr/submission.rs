@@ -66,7 +66,10 @@ impl Submission {
         let is_local = is_local
             || (uri::local(&spec.output).is_some()
                 && spec.input.iter().all(|it| uri::local(it).is_some()));
-        ensure!(!(is_local && is_detached), "a job on this machine's files cannot be detached");
+        ensure_usage!(
+            !(is_local && is_detached),
+            "a job on this machine's files cannot be detached"
+        );
         let origins = resolve_paths(&mut spec, is_local, home)?;
         named.inputs = origins.iter().filter_map(|at| named.inputs.get(*at).cloned()).collect();
         if let Some(home) = home {

@@ -83,7 +83,13 @@ impl Endpoints<'_> {
                     error @ CallError::Refused { reason: Refusal::Untrusted(_), .. },
                 )) => {
                     self.refuse_other_port().await?;
-                    return Err(error.into());
+                    if self.login.is_none() {
+                        return Err(error.into());
+                    }
+                    bail!(
+                        "{error} (if your login is of another cluster, name this one's with --login, such as \
+                         tls/admin.pem in a node's data directory)"
+                    );
                 }
                 Err(error) if Instant::now() > give_up => {
                     self.refuse_other_port().await?;

@@ -63,7 +63,7 @@ impl AtRestArgs {
             self.old_encryption_key_command.as_deref(),
         )?;
         let current = self.current.key()?;
-        ensure!(
+        ensure_usage!(
             current.is_some() || old.is_none(),
             "an old key needs a new one; give --encryption-key-file"
         );

@@ -52,6 +52,7 @@ pub struct AddArgs {
     /// Its name in this cluster.
     name: String,
     /// Its issuer, exactly as in the claim `iss` of its tokens.
+    #[arg(value_parser = crate::usage::url)]
     issuer: String,
     /// The client under which people sign in. Without one, only bound subjects get in.
     #[arg(long, value_name = "ID")]

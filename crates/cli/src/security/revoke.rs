@@ -36,6 +36,14 @@ pub struct RevokeArgs {
     all: bool,
 }
 
+impl RevokeArgs {
+    /// What the command ends.
+    pub fn consequence(&self) -> String {
+        let which = if self.all { "all logins" } else { "a login" };
+        format!("ends {which} of {} permanently", self.name)
+    }
+}
+
 pub(super) async fn list(client: &Client, user: &str, format: Format) -> anyhow::Result<()> {
     let row = |login: &LoginInfo| {
         let state = if login.is_revoked { "yes" } else { "" };

@@ -231,7 +231,8 @@ async fn can(
     resource: &str,
     format: Format,
 ) -> anyhow::Result<()> {
-    let Explanation { is_allowed, reason, notes, .. } = client.can(user, action, resource).await?;
+    let explanation = client.can(user, action, resource).await.map_err(crate::usage::if_invalid)?;
+    let Explanation { is_allowed, reason, notes, .. } = explanation;
     let mut text =
         if is_allowed { format!("allowed {reason}") } else { format!("denied: {reason}") };
     text.extend(notes.iter().map(|note| format!("\nnote: {note}")));

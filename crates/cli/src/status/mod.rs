@@ -160,7 +160,8 @@ fn print_text(
     let disks = report.nodes.iter().filter_map(|member| Some((member.node, member.disks.clone()?)));
     crate::disk::print_status(&disks.collect(), arguments.all)?;
     print_files(report);
-    if let Some(line) = report.redundancy.as_ref().and_then(crate::fs::storage::summary) {
+    let redundancy = report.redundancy.as_ref().filter(|_| !counts_on_silent_node(report));
+    if let Some(line) = redundancy.and_then(crate::fs::storage::summary) {
         println!("{line}");
     }
     mount::print_summary(live_mounts(report), arguments.all);
@@ -317,6 +318,14 @@ fn print_workers(report: &ClusterReport, shows_all: bool) -> anyhow::Result<()> 
         );
     }
     Ok(())
+}
+
+/// Whether the figures of files still count on a node that has not answered, as they do for some seconds.
+fn counts_on_silent_node(report: &ClusterReport) -> bool {
+    let is_silent =
+        |node| report.nodes.iter().any(|member| member.node == node && member.status.is_none());
+    let mut servers = report.files.iter().flat_map(|files| &files.servers);
+    servers.any(|server| server.alive && is_silent(server.node))
 }
 
 fn print_files(report: &ClusterReport) {

@@ -43,17 +43,17 @@ pub(super) async fn both(
         (source, target) => (decide(files, source).await?, decide(files, target).await?),
     };
     if let (Side::Local(source), Side::Local(target)) = &sides {
-        bail!(
+        bail!(crate::usage::WrongUsage(format!(
             "{} and {} are both here; one side is /BUCKET/FOLDER in the cluster",
             source.display(),
             target.display()
-        );
+        )));
     }
     if let (Side::Remote(source), Side::Remote(target)) = &sides {
         let is_same_bucket = source.bucket() == target.bucket();
         let overlap =
             source.key().starts_with(target.key()) || target.key().starts_with(source.key());
-        ensure!(!(is_same_bucket && overlap), "{source} and {target} lie in each other");
+        ensure_usage!(!(is_same_bucket && overlap), "{source} and {target} lie in each other");
     }
     Ok(sides)
 }

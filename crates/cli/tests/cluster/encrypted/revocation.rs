@@ -183,6 +183,50 @@ fn a_restore_ends_a_declared_key_whose_secret_the_backup_has_revoked() {
 
 #[simulated]
 #[test]
+fn an_administrators_key_works_after_a_restore_beside_her_namesake() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let (mut first, mut second) = (Site::new(), Site::new());
+    for site in [&mut first, &mut second] {
+        site.found(1, "");
+        site.until("onefold upgrade finish");
+        site.must("onefold user create ann --role admin");
+    }
+    let folder = first.must(
+        "{ onefold s3 key create --user ann --access-key ann --secret-key ann-secret
+           onefold fs mkdir /data; onefold backup create saved; } >&2; pwd",
+    );
+    second.must(&format!("onefold backup restore {}/saved", folder.trim()));
+    second.until(&format!("{S3} S32=$S31; s3 ann GET data"));
+    second.must(&format!(
+        "{S3} S32=$S31; onefold s3 key list | grep 'what ann may'; onefold user remove ann
+         (s3 ann GET data || true) | grep InvalidAccessKeyId"
+    ));
+}
+
+#[simulated]
+#[test]
+fn a_key_for_objects_cannot_open_its_bucket_to_others() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let mut site = Site::new();
+    site.found(1, "");
+    site.until("onefold upgrade finish");
+    site.must(&format!(
+        r#"{S3} S32=$S31; onefold fs mkdir /data
+           onefold s3 key create --bucket data --objects-only --access-key app --secret-key app-secret
+           s3 app PUT data/a -d 1; s3 app GET data/a; s3 app GET data; s3 app DELETE data/a
+           for setting in policy acl lifecycle versioning; do
+               (s3 app PUT "data?$setting=" -d '{{}}' || true) | grep AccessDenied
+           done
+           (s3 app DELETE data || true) | grep AccessDenied"#
+    ));
+}
+
+#[simulated]
+#[test]
 fn a_former_primary_keeps_what_it_has_narrowed_and_a_removal_reaches_the_standby() {
     let mut site = Site::new();
     let start = |site: &mut Site, node: u16| {
