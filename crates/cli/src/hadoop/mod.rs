@@ -46,8 +46,8 @@ pub async fn run(arguments: HadoopArgs, global: &Global) -> anyhow::Result<ExitC
         ("fs" | "dfs", rest) => shell::run(rest, global).await,
         ("jar", [jar, flags @ ..]) if !jar.starts_with('-') => jar::run(flags, global).await,
         ("jar" | "streaming", flags) => jar::run(flags, global).await,
-        _ => anyhow::bail!(crate::usage::WrongUsage(format!(
+        _ => anyhow::bail!(
             "hadoop {verb} is not supported; there are version, fs and jar, and `onefold mr` for jobs that run"
-        ))),
+        ),
     }
 }

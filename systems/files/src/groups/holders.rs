@@ -284,7 +284,10 @@ impl Holders {
                     };
                     match outcome {
                         Ok((answer, _)) => {
-                            first.store(holder.get(), Ordering::Relaxed);
+                            // A probe may have chosen another one meanwhile.
+                            if holder.get() != first_node {
+                                first.store(holder.get(), Ordering::Relaxed);
+                            }
                             *doubt = before;
                             return Ok(Some(answer));
                         }
