@@ -1,5 +1,7 @@
 //! A node whose only clock is wrong for a while. Clusters of several clocks are tested in `onefold-replica-core`.
 
+use onefold_hypervisor::simulated;
+
 use crate::encrypted::has;
 use crate::encrypted::site::Site;
 
@@ -58,4 +60,24 @@ fn a_boot_with_a_wrong_clock_ends_no_lock_and_leaves_the_time_right() {
          onefold fs undelete /data/removed
          (onefold doctor || true) | grep '^ok .*clock'"
     ));
+}
+
+#[simulated]
+#[test]
+#[ignore = "slow"]
+fn a_restore_to_a_moment_after_an_outage_has_no_later_write() {
+    let flags = "--etcd-auto-compaction-retention 300s";
+    let mut site = Site::new();
+    site.found(1, flags);
+    site.until("onefold upgrade finish");
+    site.must("onefold bench kv put --clients 1 --seconds 4; onefold kv put k before; sleep 35");
+    site.stop(1);
+    site.must("sleep 70");
+    site.start(1, flags);
+    site.until("onefold kv put k good");
+    site.must(
+        "sleep 35; moment=$(date -u '+%F %T'); sleep 2; onefold kv put k bad; sleep 35
+         onefold backup create saved; onefold backup restore saved --keyspace default --to then --at \"$moment\"
+         onefold kv get k --keyspace then | grep -E 'before|good'",
+    );
 }

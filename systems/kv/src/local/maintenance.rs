@@ -4,8 +4,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_kv_core::leader::{KvOptions, LeaderCommand};
+use onefold_kv_core::leader::{AutoCompaction, KvOptions, LeaderCommand};
 use onefold_replica::Group;
+use onefold_types::ClusterTime;
 use onefold_worker::Worker;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -36,6 +37,18 @@ pub(super) async fn run(
     }
 }
 
+/// The options without retention by age while the steady time lags behind the clocks, as it does after an outage.
+/// The store would date its revisions too early, and a restore to a moment would bring later writes.
+fn at_time(options: KvOptions, time: Option<ClusterTime>) -> KvOptions {
+    let lag_ms = time.map(|time| time.clocks.get().saturating_sub(time.steady.get()));
+    let is_dated_right = lag_ms.is_some_and(|lag_ms| lag_ms <= ClusterTime::TOLERANCE_MS);
+    if is_dated_right || !matches!(options.auto_compaction, AutoCompaction::Periodic { .. }) {
+        return options;
+    }
+    // Unlike `Off`, this still gives up the history of a store that is full.
+    KvOptions { auto_compaction: AutoCompaction::Revision { retention: u64::MAX }, ..options }
+}
+
 /// Does what is to be done. Dropped when leadership changes.
 async fn lead(
     group: &Group,
@@ -45,7 +58,7 @@ async fn lead(
 ) -> Infallible {
     let mut ticks = 0;
     loop {
-        let chosen = *options.borrow_and_update();
+        let chosen = options.borrow_and_update().map(|chosen| at_time(chosen, group.time()));
         if let Some(duty) =
             chosen.and_then(|it| LeaderCommand::upkeep(&it, &shared.position(), ticks))
             && let Err(error) = propose(group, duty).await
