@@ -131,7 +131,10 @@ pub(crate) fn needed(
             true => name.starts_with(header),
             false => name == *header,
         };
-        if headers.keys().any(|name| is_it(name.as_str())) {
+        // Clients such as rclone always send this ACL, which grants nobody anything.
+        let is_default = |name: &str, value: &[u8]| name == "x-amz-acl" && value == b"private";
+        let mut given = headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        if given.any(|(name, value)| is_it(name) && !is_default(name, value)) {
             needed.push(of(Action::named(action).expect("the table above names only actions")));
         }
     }

@@ -218,6 +218,8 @@ fn a_key_for_objects_cannot_open_its_bucket_to_others() {
         r#"{S3} S32=$S31; onefold fs mkdir /data
            onefold s3 key create --bucket data --objects-only --access-key app --secret-key app-secret
            s3 app PUT data/a -d 1; s3 app GET data/a; s3 app GET data; s3 app DELETE data/a
+           s3 app PUT data/b -d 1 -H 'x-amz-acl: private'
+           (s3 app PUT data/b -d 1 -H 'x-amz-acl: public-read' || true) | grep AccessDenied
            for setting in policy acl lifecycle versioning; do
                (s3 app PUT "data?$setting=" -d '{{}}' || true) | grep AccessDenied
            done
