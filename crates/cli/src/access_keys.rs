@@ -148,6 +148,7 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         let keys = client.s3_keys().await.unwrap_or_default();
         former = keys.into_iter().find(|key| key.access_key == *access_key);
     }
+    let has_existed = former.is_some();
     let former = former.and_then(|key| key.policy);
     let actions = read_only.then_some(READING).or(objects_only.then_some(ON_OBJECTS));
     let is_limited = actions.is_some() || !bucket.is_empty();
@@ -155,6 +156,7 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         Some(file) => Some(read_policy(&file)?),
         None => is_limited.then(|| limits(actions, &bucket, former.as_deref())),
     };
+    let draws_secret = secret_key.is_none();
     let new = NewS3Key { access_key, secret_key, loopback_only, policy };
     let asks_for_policy = new.policy.is_some();
     let key = match account {
@@ -164,6 +166,9 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
     };
     let key = key.map_err(crate::usage::if_invalid)?;
     print_key(&key, format)?;
+    if has_existed && draws_secret {
+        eprintln!("the key existed, and its former secret no longer works");
+    }
     for name in bucket.iter().filter(|name| !name.contains(['*', '?'])) {
         if let Err(error) = onefold_files::validate_bucket_name(name) {
             eprintln!("warning: the key opens nothing by --bucket {name:?}: {error}");

@@ -41,12 +41,21 @@ impl std::error::Error for WrongUsage {}
 
 /// The exit code of a command that ends with this error.
 pub fn exit_code(error: &anyhow::Error) -> u8 {
+    let of_files = match error.downcast_ref() {
+        Some(onefold_transfer::Error::Cluster(error)) => Some(error),
+        _ => error.downcast_ref(),
+    };
     let is_bad_path = matches!(
-        error.downcast_ref(),
+        of_files,
         Some(FilesError::InvalidKey { .. } | FilesError::InvalidBucketName { .. })
     );
     let is_empty_key = matches!(error.downcast_ref(), Some(KvError::EmptyKey));
-    if error.is::<WrongUsage>() || is_bad_path || is_empty_key { EXIT_CODE } else { 1 }
+    let is_bad_address = matches!(error.downcast_ref(), Some(ClientError::BadAddress(_)));
+    if error.is::<WrongUsage>() || is_bad_path || is_empty_key || is_bad_address {
+        EXIT_CODE
+    } else {
+        1
+    }
 }
 
 /// The error of a call whose arguments only a node can check. It is wrong usage if the node finds them invalid.

@@ -28,6 +28,13 @@ fn wrong_usage_ends_with_code_2() {
         &["start", "--data-dir", "d", "--etcd-max-txn-ops", "9000"],
         &["dev", "--etcd-max-request-bytes", "0"],
         &["--output", "xml", "status"],
+        &["node", "add", "127.0.0.1"],
+        &["disk", "add", "1", "relative"],
+        &["fs", "import", "photos", "/photos"],
+        &["provider", "create", "corp", "nowhere", "--audience", "sts"],
+        &["backup", "list", "s3://"],
+        &["backup", "schedule", "set", "backups", "--every", "0s"],
+        &["bench", "kv", "put", "--clients", "0"],
         &["kv", "lease", "revoke", "not-hex"],
         &["dev", "--nodes", "0"],
         &["status", "--endpoint", "nowhere"],
@@ -129,7 +136,7 @@ fn files_and_buckets_that_are_not_there_or_not_allowed_are_named() {
     let cluster = LocalCluster::start(folder.path(), 1);
     let line = error_line(&cluster.run(&["fs", "cat", "/shelf/none"]), 1);
     assert!(line.contains("shelf"), "{line}");
-    let line = error_line(&cluster.run(&["fs", "mkdir", "/Bad_Bucket"]), 1);
+    let line = error_line(&cluster.run(&["fs", "mkdir", "/Bad_Bucket"]), 2);
     assert!(line.contains("Bad_Bucket"), "{line}");
     cluster.must(&["fs", "mkdir", "/shelf"]);
     let line = error_line(&cluster.run(&["fs", "cat", "/shelf/none"]), 1);
@@ -138,5 +145,14 @@ fn files_and_buckets_that_are_not_there_or_not_allowed_are_named() {
     assert!(line.contains("/no/such/file"), "{line}");
     let line = error_line(&cluster.run(&["kv", "get", "none"]), 1);
     assert!(line.contains("none"), "{line}");
+    for arguments in [
+        &["fs", "ls", "shelf"][..],
+        &["kv", "put", "", "value"],
+        &["kv", "keyspace", "create", "Bad Name"],
+        &["s3", "key", "create", "--access-key", "a b"],
+        &["user", "can", "root", "fly", "cluster"],
+    ] {
+        error_line(&cluster.run(arguments), 2);
+    }
     cluster.stop();
 }

@@ -107,7 +107,7 @@ const TABLE: &[(&str, &str)] = &[
     ("finds_no node peer s3 webhook skip hook data", "A--------"),
     ("finds_no webhook peer s3 webhook remove other", "A--------"),
     ("peer provider list", "A--------"),
-    ("finds_no URL peer provider add corp nowhere --audience sts", "A--------"),
+    ("finds_no URL peer provider add corp https:// --audience sts", "A--------"),
     ("finds_no provider peer provider bind corp subject member", "A--------"),
     ("finds_no provider peer provider remove corp", "A--------"),
     ("peer user set-role member member", "A--------"),
