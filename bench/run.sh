@@ -41,6 +41,7 @@ for_each() {
   $1 mapreduce-tables mapreduce tables "--megabytes 200"
   $1 mapreduce-python mapreduce python "--works words --megabytes 30 --without mrjob cluster"
   $1 services-ledger services ledger "$turns --only pair,durable,redis,redis-memory"
+  $1 zones-requests zones beside-etcd ""
   $1 security security encryption "$turns"
   $1 security-small security small "$turns"
   $1 tenants tenants "" "$turns --requests 2000 --loads listers=64 writers=256"

@@ -7,6 +7,7 @@ from results import Row, read
 RATE, SECONDS, THROUGHPUT = "per second", "seconds", "MiB/s"
 CPU_PER_OPERATION = "µs an operation"
 CPU_PER_GIB = "s a GiB"
+ROUND_TRIPS = "round trips"
 LARGE_PUT = "put, 4 objects at once"
 LARGE_GET = "get, 4 objects at once"
 CODED = "onefold (2+1)"
@@ -166,6 +167,11 @@ def ledger(load: str, clients: int, mode: str, peer: str) -> Comparison:
     return Comparison(load, "services-ledger", RATE, {"onefold": rates[mode], "redis": rates[peer]})
 
 
+def across_sites(load: str, request: str, site: str) -> Comparison:
+    rows = read("zones-requests").rows("request", request)
+    return Comparison(load, "zones-requests", ROUND_TRIPS, pick(rows, "system", site))
+
+
 def by_subject() -> dict[str, list[Comparison]]:
     return {
         "Key-value store": [
@@ -176,6 +182,12 @@ def by_subject() -> dict[str, list[Comparison]]:
             rate("events to 10,000 watchers", "kv-watch", "10000 watchers"),
             rate("pages of 5 MB, 50 clients", "kv-lists", "lists"),
             failover("Kubernetes' slowest write, leader killed", "slowest config map, s"),
+        ],
+        "Sites": [
+            across_sites("put at the leader's site", "etcd put", "A"),
+            across_sites("put at the far site", "etcd put", "C"),
+            across_sites("linearizable get at the far site", "etcd get", "C"),
+            across_sites("keep-alive at the far site", "keep-alive of a lease", "C"),
         ],
         "S3": objects(),
         "Import": imports(),
