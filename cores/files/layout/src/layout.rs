@@ -73,7 +73,7 @@ impl Wanted {
         Self { code: self.code.max(more.code), other: self.other.max(more.other) }
     }
 
-    /// The same for a short chunk that is to be coded too, if this is `auto` alone.
+    /// The claim that gets a short chunk coded too. There is one only for `auto` alone.
     pub fn at_any_length(self) -> Option<Self> {
         (self == Storage::Auto.into()).then_some(Self { code: Some(Storage::Auto), ..self })
     }

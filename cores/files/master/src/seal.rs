@@ -37,8 +37,8 @@ pub(super) const ABANDONED_AFTER_MS: u64 = LEASE_MS + 2_000;
 /// and at this age, if the code that its bucket names survives more than its copies do.
 const CODED_AFTER_MS: u64 = 30_000;
 
-/// The same age where `auto` means such a code. It is the default, and a trickle of small files is not to make many
-/// tiny chunks.
+/// The age at which a chunk is sealed if `auto` means a code that survives more than copies do. It is longer, since
+/// `auto` is the default, and a trickle of small files would else make many tiny chunks.
 const AUTO_CODED_AFTER_MS: u64 = 120_000;
 
 /// Open chunks that are looked at in one step.
