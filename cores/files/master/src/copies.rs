@@ -122,7 +122,10 @@ impl<H: Host> Master<H> {
         node: NodeId,
     ) -> Result<bool, FilesError> {
         let Some(record) = Query(&self.host.view()).chunk(chunk)? else { return Ok(true) };
-        let is_spare = self.are_losses_known(term, &record.replicas)
+        // A copy under way was planned with this replica in its place.
+        let is_copying = self.state(term).scheduler.is_copying(chunk);
+        let is_spare = !is_copying
+            && self.are_losses_known(term, &record.replicas)
             && plan::surplus(chunk, &record, &self.nodes(term)) == Some(node);
         if is_spare {
             self.decide(term, Command::DropReplica { chunk, version: record.version, node })

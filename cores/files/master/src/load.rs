@@ -96,10 +96,9 @@ pub(super) fn offload(
     candidates: &[NodeId],
 ) -> Option<Repair> {
     let replicas = || record.replicas.iter().copied();
-    let is_whole =
-        record.state == ChunkState::Sealed && replicas().all(|node| nodes.is_good(chunk, node));
+    let may_move = record.state == ChunkState::Sealed && plan::may_move(chunk, record, nodes);
     let from = replicas().max_by_key(|node| loads.get(node).map(|load| load.all));
-    let from = from.filter(|_| is_whole && record.length > 0)?;
+    let from = from.filter(|_| may_move && record.length > 0)?;
     let (here, rate) = (loads.get(&from)?.all, loads.get(&from)?.of(chunk));
     let (spread, disk) = (nodes.locations.spread(replicas()), *disks.get(&from)?);
     let is_better = |to: &NodeId| {

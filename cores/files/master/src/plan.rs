@@ -293,6 +293,15 @@ fn without(candidates: &[NodeId], record: &ChunkRecord) -> Vec<NodeId> {
     candidates.iter().copied().filter(|node| !record.replicas.contains(node)).collect()
 }
 
+/// Whether a replica of the chunk may move: all are good, and none is spare. A move that was planned beside a spare
+/// replica could leave the others closer together once that one has gone.
+pub(super) fn may_move(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> bool {
+    let count = record.replicas.len();
+    record.state != ChunkState::Sealing
+        && count <= CHUNK_REPLICAS
+        && good(chunk, record, nodes) == count
+}
+
 /// The move of one replica that keeps those of a whole chunk better apart, if there is one. An open
 /// chunk has to be sealed first.
 pub(super) fn spread(
@@ -302,7 +311,7 @@ pub(super) fn spread(
     candidates: &[NodeId],
 ) -> Option<Repair> {
     let replicas = || record.replicas.iter().copied();
-    if record.state == ChunkState::Sealing || !replicas().all(|node| nodes.is_good(chunk, node)) {
+    if !may_move(chunk, record, nodes) {
         return None;
     }
     let candidates = without(candidates, record);
@@ -331,8 +340,7 @@ pub(super) fn balance(
 ) -> Option<NodeId> {
     let replicas = || record.replicas.iter().copied();
     let length = record.length.max(record.committed_end);
-    let is_whole = replicas().all(|node| nodes.is_good(chunk, node));
-    if record.state == ChunkState::Sealing || !is_whole || length == 0 {
+    if !may_move(chunk, record, nodes) || length == 0 {
         return None;
     }
     let spread = nodes.locations.spread(replicas());

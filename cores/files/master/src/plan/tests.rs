@@ -200,6 +200,13 @@ fn replicas_that_stand_too_near_are_moved_apart() {
 }
 
 #[test]
+fn no_replica_moves_while_one_is_spare() {
+    let (four, sites) = (sealed(&[1, 2, 3, 4]), at(&["a", "b", "c", "c", "d"]));
+    assert_eq!(spread(CHUNK, &four, &sites, &nodes(&[5])), None);
+    assert_eq!(balance(CHUNK, &four, &sites, NodeId(1), &[(NodeId(5), 100)]), None);
+}
+
+#[test]
 fn one_replica_too_many_is_let_go() {
     let four = sealed(&[1, 2, 3, 4]);
     assert_eq!(surplus(CHUNK, &four, &at(&["a", "b", "c", "b"])), Some(NodeId(4)));
