@@ -22,6 +22,7 @@ use crate::shared::queue::{Queue, Taker};
 use crate::shared::work::{Waiter, Work};
 use crate::shared::{Shared, lock};
 use crate::state::{Applied, Checkpoint, GroupState};
+use crate::stored::time_of_last_command;
 use crate::{HostError, ProposeError};
 
 /// How long entries are gathered on which nobody waits.
@@ -171,10 +172,14 @@ fn hosted(replicas: &mut BTreeMap<GroupId, Replica>, group: GroupId) -> &mut Rep
 
 fn round(shared: &Shared, replica: &mut Replica, backlog: &mut Backlog) -> Result<(), HostError> {
     let bytes_max = shared.config.limits.apply_round_bytes_max;
+    let stamped = time_of_last_command(backlog.entries.iter());
     let mut applied = replica.state.apply(&mut backlog.entries, bytes_max)?;
     // Readers and watchers may see it before its proposers have their answers.
     replica.cell.applied.send_replace(applied.index);
     replica.cell.applied_time(&replica.state);
+    if let Some(stamped) = stamped {
+        replica.cell.note_command_time(stamped);
+    }
     for (index, answer) in std::mem::take(&mut applied.answers) {
         // Waiters whose index has passed are those of this index: the log has one entry there.
         if let Some(waiter) = backlog.waiters.pop_front_if(|waiter| waiter.index <= index) {

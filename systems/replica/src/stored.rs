@@ -86,10 +86,7 @@ impl StoredReplica {
 
     /// When its last command was proposed; zero without any.
     pub fn time(&self) -> Timestamp {
-        let logged = self.unapplied.iter().rev().find_map(|entry| match &entry.payload {
-            Payload::Command(sealed) => time_of_command(sealed),
-            Payload::Empty | Payload::Membership(_) => None,
-        });
+        let logged = time_of_last_command(self.unapplied.iter());
         logged.unwrap_or_default().max(self.state.time())
     }
 
@@ -139,6 +136,16 @@ impl StoredReplica {
         }
         Ok(self.state.view())
     }
+}
+
+/// When the last command among these entries was proposed.
+pub(crate) fn time_of_last_command<'a>(
+    entries: impl DoubleEndedIterator<Item = &'a Entry>,
+) -> Option<Timestamp> {
+    entries.rev().find_map(|entry| match &entry.payload {
+        Payload::Command(sealed) => time_of_command(sealed),
+        Payload::Empty | Payload::Membership(_) => None,
+    })
 }
 
 #[cfg(test)]

@@ -156,6 +156,11 @@ impl GroupCell {
         Timestamp(self.last_command_ms.load(Ordering::Relaxed))
     }
 
+    /// Notes the date of the newest committed command. After an outage the state's own time lags behind it.
+    pub(crate) fn note_command_time(&self, time: Timestamp) {
+        self.last_command_ms.store(time.get(), Ordering::Relaxed);
+    }
+
     /// Follows the time of a state that has applied entries.
     pub(crate) fn applied_time(&self, state: &GroupState) {
         let mut time = lock(&self.time);
@@ -163,7 +168,7 @@ impl GroupCell {
         if state.is_time_reversible() {
             time.allow_reversal();
         }
-        self.last_command_ms.store(state.time().get(), Ordering::Relaxed);
+        self.last_command_ms.fetch_max(state.time().get(), Ordering::Relaxed);
         self.applied_term.store(state.applied_term().get(), Ordering::Release);
     }
 
