@@ -14,9 +14,9 @@ after(() => browser.close());
 
 /** For each client, a command that succeeds where it is installed, and what its snippet has to print. */
 const CLIENTS = {
-  "AWS CLI": { probe: "command -v aws", prints: /photos/ },
-  boto3: { probe: "python3 -c 'import boto3'", prints: /photos/ },
-  rclone: { probe: "command -v rclone", prints: /photos/ },
+  "AWS CLI": { probe: "command -v aws", prints: /cat/ },
+  boto3: { probe: "python3 -c 'import boto3'", prints: /cat/ },
+  rclone: { probe: "command -v rclone", prints: /cat/ },
   etcdctl: { probe: "command -v etcdctl", prints: /colour/ },
 };
 
@@ -62,8 +62,9 @@ for (const [kind, { flags, before = "", files = "", clients = Object.keys(CLIENT
     site.start(1, flags.split(" ").filter(Boolean));
     for (const words of [
       "fs mkdir /photos",
+      "fs put /dev/null /photos/cat",
       "kv put colour blue",
-      "s3 key create --access-key app --secret-key app-secret",
+      "s3 key create --access-key app --secret-key app-secret --bucket photos --objects-only",
     ])
       await site.until(words);
     await shell(site, files);
@@ -73,7 +74,10 @@ for (const [kind, { flags, before = "", files = "", clients = Object.keys(CLIENT
     await page.goto(await site.run("console"));
     await page.getByRole("link", { name: "Connect" }).click();
     const snippet = (/** @type {string} */ name) => page.getByRole("group", { name }).locator("pre").innerText();
-    const key = (await snippet("First")).replace("YOUR_ACCESS_KEY", "app").replace("YOUR_SECRET_KEY", "app-secret");
+    const key = (await snippet("First"))
+      .replace("YOUR_ACCESS_KEY", "app")
+      .replace("YOUR_SECRET_KEY", "app-secret")
+      .replace("YOUR_BUCKET", "photos");
 
     for (const [client, { probe, prints }] of Object.entries(CLIENTS).filter(([name]) => clients.includes(name))) {
       const skip = spawnSync("sh", ["-c", probe]).status !== 0 && "it is not installed";

@@ -19,27 +19,32 @@ const word = (text) => (/^[\w.:/-]+$/.test(text) ? text : `'${text.replaceAll("'
 const command = (...parts) => parts.filter(Boolean).join(" ");
 
 /** All three S3 clients read these, so no secret ends up in a file. */
-export const ACCESS_KEY = "export AWS_ACCESS_KEY_ID=YOUR_ACCESS_KEY\nexport AWS_SECRET_ACCESS_KEY=YOUR_SECRET_KEY";
+export const VARIABLES = [
+  "export AWS_ACCESS_KEY_ID=YOUR_ACCESS_KEY",
+  "export AWS_SECRET_ACCESS_KEY=YOUR_SECRET_KEY",
+  "export BUCKET=YOUR_BUCKET",
+].join("\n");
 
 /**
- * Each of these lists the buckets.
+ * Each of these lists one bucket, which is all that the key of an application may see.
  * @param {string} url
  * @param {ClientPort} port
  * @returns {[client: string, snippet: string][]}
  */
 export function s3Snippets(url, { issuer }) {
   const needsCa = issuer === "cluster";
-  const aws = command("aws --endpoint-url", word(url), needsCa && "--ca-bundle ca.pem", "s3 ls");
+  const aws = command("aws --endpoint-url", word(url), needsCa && "--ca-bundle ca.pem", "s3 ls s3://$BUCKET");
   const boto3 = [
+    "import os",
     "import boto3",
     "",
     `s3 = boto3.client("s3", endpoint_url=${JSON.stringify(url)}${needsCa ? ', verify="ca.pem"' : ""})`,
-    'for bucket in s3.list_buckets()["Buckets"]:',
-    '    print(bucket["Name"])',
+    'for found in s3.list_objects_v2(Bucket=os.environ["BUCKET"]).get("Contents", []):',
+    '    print(found["Key"])',
   ];
   const rclone = [
     `rclone config create onefold s3 provider=Other env_auth=true endpoint=${word(url)}`,
-    command("rclone", needsCa && "--ca-cert ca.pem", "lsd onefold:"),
+    command("rclone", needsCa && "--ca-cert ca.pem", "lsf onefold:$BUCKET"),
   ];
   return [
     ["AWS CLI", aws],

@@ -3,7 +3,7 @@
 import { clientPorts } from "../lib/api.js";
 import { copyButton } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
-import { ACCESS_KEY, endpoint, etcdSnippet, s3Snippets } from "../lib/snippets.js";
+import { VARIABLES, endpoint, etcdSnippet, s3Snippets } from "../lib/snippets.js";
 import { card, facts, heading, live, muted, sentence } from "../lib/widgets.js";
 
 const CLUSTER_CA =
@@ -46,7 +46,7 @@ function s3Card(port) {
     ["Credentials", sentence("an access key. Users get one under Access, or from `onefold s3 key create`")],
   ]);
   const clients = s3Snippets(url, port).map(([client, text]) => snippet(client, text));
-  return card("Files, with S3 clients", [about, snippet("First, in your shell", ACCESS_KEY), clients]);
+  return card("Files, with S3 clients", [about, snippet("First, in your shell", VARIABLES), clients]);
 }
 
 /** @param {ClientPort} port */
