@@ -26,7 +26,7 @@ impl Calls {
 fn group_names(report: &ClusterReport, node: Option<NodeId>) -> BTreeMap<GroupId, String> {
     let status = report.statuses().find(|status| Some(status.node) == node);
     let replicas = status.iter().flat_map(|status| &status.groups);
-    replicas.map(|replica| (replica.group, report.group_name(replica.group))).collect()
+    replicas.map(|replica| (replica.group, report.shown_name(replica.group))).collect()
 }
 
 /// The findings and the nodes. Only the node that is `shown` keeps its groups and disks; the others' are counted.

@@ -6,15 +6,24 @@ use anyhow::ensure;
 use clap::{Args, Subcommand};
 use onefold_admin::{AccountLimit, AccountLimitChanges, AccountUsage, S3Account, UsageByAccount};
 use onefold_client::Client;
+use serde::Serialize;
 
-use crate::output::{Format, bytes, print_outcome, print_rows};
+use crate::output::{Format, bytes, fields_of, print_fields, print_outcome, print_rows};
 use crate::size;
+
+const USAGE_HEAD: [&str; 8] =
+    ["account", "buckets", "objects", "size", "requests", "refused", "received", "sent"];
 
 /// What can be done with accounts.
 #[derive(Subcommand)]
 pub enum AccountCommand {
     /// List the accounts with their canonical user ids and access keys.
     List,
+    /// Show one account with its access keys, its limits and what it uses.
+    Show {
+        /// The account.
+        account: String,
+    },
     /// Show or set what an account may use of the whole cluster. A limit that is not named stays as it is.
     Limit(LimitArgs),
     /// Show what the accounts store, and what they have asked of the S3 ports since each node started.
@@ -95,6 +104,7 @@ impl LimitArgs {
 pub async fn run(command: AccountCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
         AccountCommand::List => list(client, format).await,
+        AccountCommand::Show { account } => show(&account, client, format).await,
         AccountCommand::Limit(arguments) => limit(&arguments, client, format).await,
         AccountCommand::Usage { account } => usage(account.as_deref(), client, format).await,
     }
@@ -114,6 +124,27 @@ async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
         let S3Account { name, canonical_id, access_keys } = account.clone();
         vec![name, canonical_id, access_keys.join(" ")]
     })
+}
+
+async fn show(name: &str, client: &Client, format: Format) -> anyhow::Result<()> {
+    #[derive(Serialize)]
+    struct Shown {
+        #[serde(flatten)]
+        usage: AccountUsage,
+        access_keys: Vec<String>,
+    }
+
+    let usage = usage_of(Some(name), client).await?.accounts.swap_remove(0);
+    let listed = client.s3_accounts().await?.into_iter().find(|account| account.name == name);
+    let access_keys = listed.map(|account| account.access_keys).unwrap_or_default();
+    let mut fields = fields_of(&USAGE_HEAD, usage_row(&usage));
+    fields.extend([
+        ("requests a second", usage.limits.requests_per_second.map(count).unwrap_or_default()),
+        ("bytes a second", usage.limits.bytes_per_second.map(bytes).unwrap_or_default()),
+        ("canonical id", usage.canonical_id.clone()),
+        ("access keys", access_keys.join(" ")),
+    ]);
+    print_fields(format, &Shown { usage, access_keys }, &fields)
 }
 
 async fn limit(arguments: &LimitArgs, client: &Client, format: Format) -> anyhow::Result<()> {
@@ -155,8 +186,7 @@ async fn usage(only: Option<&str>, client: &Client, format: Format) -> anyhow::R
             "warning: node {node} does not answer, so the requests that it served are missing"
         );
     }
-    let head = ["account", "buckets", "objects", "size", "requests", "refused", "received", "sent"];
-    print_rows(format, &head, &usage.accounts, usage_row)
+    print_rows(format, &USAGE_HEAD, &usage.accounts, usage_row)
 }
 
 fn usage_row(usage: &AccountUsage) -> Vec<String> {

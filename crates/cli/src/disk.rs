@@ -12,7 +12,9 @@ use onefold_files::{DiskInfo, DiskState};
 use onefold_types::NodeId;
 use serde::Serialize;
 
-use crate::output::{Format, Progress, Unit, bytes, plain, print_outcome, print_rows, time};
+use crate::output::{
+    Format, Progress, Unit, bytes, fields_of, plain, print_fields, print_outcome, print_rows, time,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
@@ -25,6 +27,8 @@ const STALLED_AFTER: Duration = Duration::from_secs(45);
 /// Up to so many disks, `onefold status` lists each one.
 const STATUS_ROWS_MAX: usize = 24;
 
+const HEAD: [&str; 8] = ["node", "disk", "state", "errors", "used", "free", "replicas", "scrub"];
+
 type ByNode = BTreeMap<NodeId, Vec<DiskInfo>>;
 
 /// The verbs.
@@ -33,7 +37,13 @@ pub enum DiskCommand {
     /// List the disks, with their states, room and replicas.
     List {
         /// Only those of this node.
+        #[arg(value_parser = crate::usage::node_number)]
         node: Option<u64>,
+    },
+    /// Show one disk, and what is wrong with it.
+    Show {
+        #[command(flatten)]
+        disk: DiskArgs,
     },
     /// Give a running node another disk: an empty folder, or a disk that it had before. Mount it first.
     Add {
@@ -71,6 +81,7 @@ pub enum DiskCommand {
 #[derive(Args)]
 pub struct DiskArgs {
     /// The node's number.
+    #[arg(value_parser = crate::usage::node_number)]
     node: u64,
     /// The disk's folder on that node's machine, as an absolute path.
     #[arg(value_name = "DIR", value_parser = crate::usage::absolute_path)]
@@ -111,6 +122,7 @@ impl DiskArgs {
 pub async fn run(command: DiskCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
         DiskCommand::List { node } => list(client, node.map(NodeId), format).await,
+        DiskCommand::Show { disk } => show(client, &disk, format).await,
         DiskCommand::Add { disk, take_over, former_key_file } => {
             if take_over {
                 client.take_over_disk(disk.name(), former_key_file).await?;
@@ -186,6 +198,21 @@ async fn list(client: &Client, node: Option<NodeId>, format: Format) -> anyhow::
     Ok(())
 }
 
+async fn show(client: &Client, named: &DiskArgs, format: Format) -> anyhow::Result<()> {
+    let node = NodeId(named.node);
+    let disk = named.find(client.disks(node).await?)?;
+    let row = Row { node, disk: &disk };
+    let mut fields = fields_of(&HEAD, cells(&row));
+    fields.extend([
+        ("size", if disk.size_bytes > 0 { bytes(disk.size_bytes) } else { String::new() }),
+        ("damaged replicas", disk.replicas_damaged.to_string()),
+        ("id", disk.id.clone().unwrap_or_default()),
+        ("on one file system with", disk.shares_with.clone().unwrap_or_default()),
+        ("problem", disk.problem.clone().unwrap_or_default()),
+    ]);
+    print_fields(format, &row, &fields)
+}
+
 async fn until_drained(client: &Client, disk: &DiskArgs) -> anyhow::Result<()> {
     let mut progress = Progress::new("draining", Unit::Items, 0);
     let (mut most, mut left, mut answered, mut moved) = (0, 0, Instant::now(), Instant::now());
@@ -239,28 +266,29 @@ fn rows(disks: &ByNode) -> impl Iterator<Item = Row<'_>> {
 }
 
 fn print_table(disks: &ByNode, format: Format) -> anyhow::Result<()> {
-    let head = ["node", "disk", "state", "errors", "used", "free", "replicas", "scrub"];
-    print_rows(format, &head, &Vec::from_iter(rows(disks)), |Row { node, disk }| {
-        let (state, errors) = (disk.state.name().to_owned(), disk.errors_total.to_string());
-        let mut row = vec![node.to_string(), disk.path.clone(), state, errors];
-        if disk.size_bytes > 0 {
-            let scrub = match disk.scrub {
-                _ if disk.replicas_unread > 0 => {
-                    format!("{} headers to read", disk.replicas_unread)
-                }
-                it if it.runs => format!("{} of {}", bytes(it.verified_bytes), bytes(it.bytes)),
-                it if it.began.get() == 0 => String::new(),
-                it => time(it.began.get()),
-            };
-            row.extend([
-                bytes(disk.replica_bytes),
-                bytes(disk.free_bytes),
-                disk.replicas.to_string(),
-                scrub,
-            ]);
-        }
-        row
-    })
+    print_rows(format, &HEAD, &Vec::from_iter(rows(disks)), cells)
+}
+
+fn cells(Row { node, disk }: &Row<'_>) -> Vec<String> {
+    let (state, errors) = (disk.state.name().to_owned(), disk.errors_total.to_string());
+    let mut row = vec![node.to_string(), disk.path.clone(), state, errors];
+    if disk.size_bytes > 0 {
+        let scrub = match disk.scrub {
+            _ if disk.replicas_unread > 0 => {
+                format!("{} headers to read", disk.replicas_unread)
+            }
+            it if it.runs => format!("{} of {}", bytes(it.verified_bytes), bytes(it.bytes)),
+            it if it.began.get() == 0 => String::new(),
+            it => time(it.began.get()),
+        };
+        row.extend([
+            bytes(disk.replica_bytes),
+            bytes(disk.free_bytes),
+            disk.replicas.to_string(),
+            scrub,
+        ]);
+    }
+    row
 }
 
 /// The disks in `onefold status`; nothing where every node has only its default folder.

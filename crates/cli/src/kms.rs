@@ -1,11 +1,14 @@
 //! `onefold s3 kms`: the named keys of SSE-KMS.
 
+use anyhow::Context;
 use clap::Subcommand;
-use onefold_admin::{ClusterReport, NewNamedKey};
+use onefold_admin::{ClusterReport, NamedKey, NewNamedKey};
 use onefold_client::Client;
 use serde_json::json;
 
-use crate::output::{Format, print_outcome, print_rows, time_in_utc};
+use crate::output::{Format, fields_of, print_fields, print_outcome, print_rows, time_in_utc};
+
+const HEAD: [&str; 5] = ["name", "held by", "state", "versions", "rotated (UTC)"];
 
 /// What can be done with named keys.
 #[derive(Subcommand)]
@@ -20,6 +23,11 @@ pub enum KmsCommand {
     },
     /// List the keys, without their secrets.
     List,
+    /// Show one key, without its secret.
+    Show {
+        /// The key.
+        name: String,
+    },
     /// Give a key a new version for new objects. No object is rewritten, and all stay readable.
     Rotate {
         /// The key.
@@ -46,6 +54,7 @@ pub enum KmsCommand {
 pub async fn run(command: KmsCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     let (done, name) = match command {
         KmsCommand::List => return list(client, format).await,
+        KmsCommand::Show { name } => return show(client, &name, format).await,
         KmsCommand::Create { name, vault_key } => {
             let mut new = NewNamedKey::default();
             new.name = name;
@@ -74,17 +83,26 @@ pub async fn run(command: KmsCommand, client: &Client, format: Format) -> anyhow
 }
 
 async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
-    let head = ["name", "held by", "state", "versions", "rotated (UTC)"];
-    print_rows(format, &head, &client.named_keys().await?, |key| {
-        let holder = key.vault_key.as_ref().map(|vault_key| format!("Vault's key {vault_key}"));
-        vec![
-            key.name.clone(),
-            holder.unwrap_or_else(|| "the cluster".to_owned()),
-            if key.is_disabled { "disabled" } else { "enabled" }.to_owned(),
-            key.versions.to_string(),
-            time_in_utc(key.rotated.get()),
-        ]
-    })
+    print_rows(format, &HEAD, &client.named_keys().await?, row)
+}
+
+async fn show(client: &Client, name: &str, format: Format) -> anyhow::Result<()> {
+    let key = client.named_keys().await?.into_iter().find(|key| key.name == name);
+    let key = key.with_context(|| {
+        format!("there is no named key {name:?}; `onefold s3 kms list` shows them")
+    })?;
+    print_fields(format, &key, &fields_of(&HEAD, row(&key)))
+}
+
+fn row(key: &NamedKey) -> Vec<String> {
+    let holder = key.vault_key.as_ref().map(|vault_key| format!("Vault's key {vault_key}"));
+    vec![
+        key.name.clone(),
+        holder.unwrap_or_else(|| "the cluster".to_owned()),
+        if key.is_disabled { "disabled" } else { "enabled" }.to_owned(),
+        key.versions.to_string(),
+        time_in_utc(key.rotated.get()),
+    ]
 }
 
 /// The line for `onefold status`, if there are named keys.

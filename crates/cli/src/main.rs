@@ -345,7 +345,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         }
         Command::Mr(command) => return mr::run(command, global).await,
         Command::Hadoop(arguments) => return hadoop::run(arguments, global).await,
-        Command::S3(command) => s3::run(command, &global.client().await?, global.format()).await?,
+        Command::S3(command) => s3::run(command, global).await?,
         Command::Service(command) => {
             return service::run(*command, &global.client().await?, global.format()).await;
         }

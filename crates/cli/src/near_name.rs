@@ -51,6 +51,10 @@ async fn names(client: &Client, kind: &str) -> Option<Vec<String>> {
         "service" => named(client.services().await.ok()?, |service| service.name),
         "user" => named(client.users().await.ok()?, |user| user.name),
         "webhook" => named(client.webhooks().await.ok()?, |webhook| webhook.name),
+        "provider" => named(client.providers().await.ok()?, |info| info.provider.name),
+        "account" => named(client.s3_accounts().await.ok()?, |account| account.name),
+        "access key" => named(client.s3_keys().await.ok()?, |key| key.access_key),
+        "named key" => named(client.named_keys().await.ok()?, |key| key.name),
         "group" => {
             let holders = client.rights().await.ok()?.into_iter().map(|info| info.holder);
             let groups = holders.filter_map(|holder| match holder {

@@ -58,6 +58,29 @@ pub fn print_rows<T: Serialize>(
     }
 }
 
+/// Prints one thing with a line for each field that is not empty, or its value as JSON.
+pub fn print_fields<T: Serialize>(
+    format: Format,
+    value: &T,
+    fields: &[(&str, String)],
+) -> anyhow::Result<()> {
+    let fields = || fields.iter().filter(|(_, text)| !text.is_empty());
+    let width = fields().map(|(name, _)| name.len()).max().unwrap_or(0);
+    let lines = fields().map(|(name, text)| format!("{name:width$}  {}", plain(text.clone())));
+    print_outcome(format, value, &Vec::from_iter(lines).join("\n"))
+}
+
+/// The cells of a row of a list, each with the name of its column.
+pub fn fields_of<'a>(head: &[&'a str], row: Vec<String>) -> Vec<(&'a str, String)> {
+    head.iter().copied().zip(row).collect()
+}
+
+/// A policy on one line.
+pub fn compact_policy(policy: &str) -> String {
+    let parsed = serde_json::from_str::<serde_json::Value>(policy);
+    parsed.map_or_else(|_| policy.to_owned(), |value| value.to_string())
+}
+
 /// A name on one line: with any character that a terminal would obey, newlines too, it is written with escapes.
 pub fn plain(name: String) -> String {
     if name.contains(is_obeyed) { name.escape_debug().to_string() } else { name }

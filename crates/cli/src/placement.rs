@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use onefold_admin::doctor::{Check, Finding};
 use onefold_admin::words::duration;
-use onefold_admin::{AbsentNode, BucketLoad, ClusterEvent, PlacementStatus};
+use onefold_admin::{AbsentNode, BucketLoad, ClusterEvent, PlacementStatus, shown_name};
 
 use crate::output::{Format, bytes, plain, print_rows, time, time_in_utc};
 
@@ -140,7 +140,7 @@ pub fn print_loads(status: &PlacementStatus, shows_all: bool) -> anyhow::Result<
         |it| {
             let voters: Vec<_> = it.voters.iter().map(ToString::to_string).collect();
             vec![
-                plain(it.name.clone()),
+                shown_name(&it.name).to_owned(),
                 it.leader.to_string(),
                 voters.join(" "),
                 it.learners.to_string(),
@@ -153,7 +153,8 @@ pub fn print_loads(status: &PlacementStatus, shows_all: bool) -> anyhow::Result<
     let shown = if shows_all { usize::MAX } else { LOADS_SHOWN_MAX };
     for group in status.leaderless.iter().take(shown) {
         let nodes: Vec<_> = group.nodes.iter().map(ToString::to_string).collect();
-        println!("{} has no leader; it is on nodes {}", plain(group.name.clone()), nodes.join(" "));
+        let name = plain(shown_name(&group.name).to_owned());
+        println!("{name} has no leader; it is on nodes {}", nodes.join(" "));
     }
     print_rest(status.leaderless.len().saturating_sub(shown), "groups without a leader");
     Ok(())

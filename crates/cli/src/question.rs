@@ -21,31 +21,56 @@ use crate::upgrade::UpgradeCommand;
 use crate::webhooks::WebhookCommand;
 use crate::{Command, Global};
 
+const DECLINED: &str = "nothing was changed; --yes skips the question";
+
 /// Fails unless the command may go on.
 pub fn confirm(command: &Command, global: &Global) -> anyhow::Result<()> {
-    let Some(consequence) = consequence(command).filter(|_| !global.yes) else { return Ok(()) };
-    let keyspace = match command {
-        Command::Kv(arguments) => arguments.keyspace_to_remove(),
-        _ => None,
-    };
-    // A question that nobody sees would look like a command that hangs.
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+    let Some(consequence) = consequence(command) else { return Ok(()) };
+    match command {
+        Command::Dev(_) | Command::Context(_) => confirm_locally(&consequence, global),
+        Command::Kv(arguments) if let Some(name) = arguments.keyspace_to_remove() => {
+            confirm_by_name(&consequence, name, global)
+        }
+        _ => confirm_in_cluster(&consequence, global),
+    }
+}
+
+/// Fails unless this may happen in the cluster. For commands that have to ask the cluster what they would destroy.
+pub fn confirm_in_cluster(consequence: &str, global: &Global) -> anyhow::Result<()> {
+    if is_asked(global) {
+        name_context(global)?;
+    }
+    confirm_locally(consequence, global)
+}
+
+fn confirm_locally(consequence: &str, global: &Global) -> anyhow::Result<()> {
+    if is_asked(global) {
+        let answer = ask(&format!("This {consequence}. Continue? [y/N]"))?;
+        ensure!(matches!(answer.to_lowercase().as_str(), "y" | "yes"), DECLINED);
+    }
+    Ok(())
+}
+
+fn confirm_by_name(consequence: &str, name: &str, global: &Global) -> anyhow::Result<()> {
+    if !is_asked(global) {
         // Scripts have always had to say that they mean this one.
-        ensure!(keyspace.is_none(), "this {consequence}; give --yes or --force if that is meant");
+        ensure!(global.yes, "this {consequence}; give --yes or --force if that is meant");
         return Ok(());
     }
-    let is_local = matches!(command, Command::Dev(_) | Command::Context(_));
-    if !is_local && let Some(context) = global.target()?.context {
+    name_context(global)?;
+    ensure!(ask(&format!("This {consequence}. Type its name to continue:"))? == name, DECLINED);
+    Ok(())
+}
+
+/// A question that nobody sees would look like a command that hangs.
+fn is_asked(global: &Global) -> bool {
+    !global.yes && io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+fn name_context(global: &Global) -> anyhow::Result<()> {
+    if let Some(context) = global.target()?.context {
         eprintln!("The context is {context}.");
     }
-    let is_confirmed = match keyspace {
-        Some(name) => ask(&format!("This {consequence}. Type its name to continue:"))? == name,
-        None => {
-            let answer = ask(&format!("This {consequence}. Continue? [y/N]"))?;
-            matches!(answer.to_lowercase().as_str(), "y" | "yes")
-        }
-    };
-    ensure!(is_confirmed, "nothing was changed; --yes skips the question");
     Ok(())
 }
 
@@ -130,6 +155,7 @@ fn of_backup(command: &BackupCommand) -> Option<&'static str> {
         BackupCommand::Prune { dry_run: false, .. } => {
             "removes backups permanently; --dry-run lists them"
         }
+        BackupCommand::Remove { .. } => "removes these backups permanently",
         BackupCommand::Discard => "removes the buckets whose restore is not finished",
         BackupCommand::Schedule(ScheduleCommand::Remove) => "ends the scheduled backups",
         _ => return None,

@@ -55,7 +55,7 @@ pub async fn inspect(arguments: InspectArgs, format: Format) -> anyhow::Result<(
         "folder",
         "newest entry (UTC)",
         "system",
-        "kv",
+        "default",
         "files",
         "entries behind",
         "keyspaces missing",

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
 use clap::Args;
-use onefold_admin::{Revival, RevivedGroup};
+use onefold_admin::{Revival, RevivedGroup, shown_name};
 use onefold_client::Client;
 use onefold_types::{GroupId, NodeId};
 
@@ -97,6 +97,7 @@ pub fn describe(revival: &Revival) -> String {
 fn group_lines(revival: &Revival, verb: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for RevivedGroup { group, name, survivor, complete_until, .. } in &revival.groups {
+        let name = shown_name(name);
         let what = contents(*group);
         let since = match complete_until.get() {
             0 => "the group was created".to_owned(),
@@ -106,7 +107,7 @@ fn group_lines(revival: &Revival, verb: &str) -> Vec<String> {
             "{name} {verb} from node {survivor}; may be missing: {what} after {since}"
         ));
     }
-    for name in &revival.without_survivor {
+    for name in revival.without_survivor.iter().map(|name| shown_name(name)) {
         lines.push(format!("{name} has no replica on a node that answers; start one of its nodes, or restore it from a backup"));
     }
     if lines.is_empty() {

@@ -1,13 +1,13 @@
 //! `onefold s3`: what is managed of the S3 API.
 
 use clap::Subcommand;
-use onefold_client::Client;
 use serde_json::json;
 
+use crate::Global;
 use crate::access_keys::{self, KeyCommand};
 use crate::accounts::{self, AccountCommand};
 use crate::kms::{self, KmsCommand};
-use crate::output::{Format, print_outcome};
+use crate::output::print_outcome;
 use crate::webhooks::{self, WebhookCommand};
 
 /// What can be managed.
@@ -35,9 +35,11 @@ pub enum S3Command {
 }
 
 /// Runs the verb.
-pub async fn run(command: S3Command, client: &Client, format: Format) -> anyhow::Result<()> {
+pub async fn run(command: S3Command, global: &Global) -> anyhow::Result<()> {
+    let client = &global.client().await?;
+    let format = global.format();
     match command {
-        S3Command::Key(command) => access_keys::run(command, client, format).await,
+        S3Command::Key(command) => access_keys::run(command, client, global).await,
         S3Command::Account(command) => accounts::run(command, client, format).await,
         S3Command::Kms(command) => kms::run(command, client, format).await,
         S3Command::Webhook(command) => webhooks::run(command, client, format).await,

@@ -114,3 +114,10 @@ pub fn absolute_path(text: &str) -> Result<String, WrongUsage> {
     }
     Ok(text.to_owned())
 }
+
+/// Parses an argument that is a node's number.
+pub fn node_number(text: &str) -> Result<u64, WrongUsage> {
+    text.parse().map_err(|_| {
+        WrongUsage::new("a node is named by its number, which `onefold node list` shows")
+    })
+}

@@ -10,10 +10,12 @@ use onefold_client::Client;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::output::{Format, print_outcome, print_rows};
+use crate::output::{Format, fields_of, print_fields, print_outcome, print_rows};
 use crate::text_file;
 
 const FILE_BYTES_MAX: u64 = 512 << 10;
+
+const HEAD: [&str; 5] = ["name", "url", "token", "buckets", "batch"];
 
 /// What can be done with webhooks.
 #[derive(Subcommand)]
@@ -22,6 +24,11 @@ pub enum WebhookCommand {
     Create(AddArgs),
     /// List the webhooks, without their tokens.
     List,
+    /// Show one webhook with its ARN, without its token.
+    Show {
+        /// The webhook.
+        name: String,
+    },
     /// Remove a webhook. The events of buckets that still name it wait until it is added again.
     Remove {
         /// The webhook.
@@ -96,12 +103,10 @@ pub async fn run(command: WebhookCommand, client: &Client, format: Format) -> an
     match command {
         WebhookCommand::Create(arguments) => add(arguments, client, format).await,
         WebhookCommand::List => list(client, format).await,
+        WebhookCommand::Show { name } => show(client, &name, format).await,
         WebhookCommand::Status => status(client, format).await,
         WebhookCommand::Remove { name } => {
-            ensure!(
-                client.remove_webhook(&name).await?,
-                "there is no webhook {name:?}; `onefold s3 webhook list` shows them"
-            );
+            ensure!(client.remove_webhook(&name).await?, unknown(&name));
             print_outcome(format, &json!({ "removed": name }), &format!("removed {name}"))
         }
         WebhookCommand::Skip { name, bucket, all } => {
@@ -136,13 +141,26 @@ fn read(path: &Path) -> anyhow::Result<String> {
 
 async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
     let all: Vec<_> = client.webhooks().await?.into_iter().map(ListedWebhook::from).collect();
-    print_rows(format, &["name", "url", "token", "buckets", "batch"], &all, |webhook| {
-        let token = if webhook.has_token { "yes" } else { "no" };
-        let buckets =
-            if webhook.buckets.is_empty() { "*".into() } else { webhook.buckets.join(",") };
-        let batch = webhook.batch.to_string();
-        vec![webhook.name.clone(), webhook.url.clone(), token.to_owned(), buckets, batch]
-    })
+    print_rows(format, &HEAD, &all, row)
+}
+
+async fn show(client: &Client, name: &str, format: Format) -> anyhow::Result<()> {
+    let found = client.webhooks().await?.into_iter().find(|webhook| webhook.name == name);
+    let webhook = ListedWebhook::from(found.with_context(|| unknown(name))?);
+    let mut fields = fields_of(&HEAD, row(&webhook));
+    fields.push(("arn", webhook.arn.clone()));
+    print_fields(format, &webhook, &fields)
+}
+
+fn unknown(name: &str) -> String {
+    format!("there is no webhook {name:?}; `onefold s3 webhook list` shows them")
+}
+
+fn row(webhook: &ListedWebhook) -> Vec<String> {
+    let token = if webhook.has_token { "yes" } else { "no" };
+    let buckets = if webhook.buckets.is_empty() { "*".into() } else { webhook.buckets.join(",") };
+    let batch = webhook.batch.to_string();
+    vec![webhook.name.clone(), webhook.url.clone(), token.to_owned(), buckets, batch]
 }
 
 async fn status(client: &Client, format: Format) -> anyhow::Result<()> {

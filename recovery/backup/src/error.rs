@@ -67,7 +67,7 @@ pub enum Error {
     LockLost,
     /// Nobody knows which packs a damaged backup needs.
     #[error(
-        "no room is freed while backup {0} cannot be read ({1}); restore what you need of it, make a new backup, and then run `onefold backup prune TARGET --remove {0}`"
+        "no room is freed while backup {0} cannot be read ({1}); restore what you need of it, make a new backup, and then run `onefold backup remove TARGET {0}`"
     )]
     Unprunable(BackupName, Box<Error>),
     /// What the backups need cannot be learnt from a listing that lacks some.

@@ -38,7 +38,7 @@ impl fmt::Display for Held {
         write!(
             f,
             "backup {name} has expired and stays, because after it {reason}; restore what is missing from it, and \
-             only then run `onefold backup prune TARGET --remove {name}`"
+             only then run `onefold backup remove TARGET {name}`"
         )
     }
 }

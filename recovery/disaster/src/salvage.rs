@@ -65,7 +65,7 @@ impl DamagedLog<'_> {
                 // It only gives names, so the losses are told even if it cannot be read.
                 catalog = self.catalog(&logged).unwrap_or_default();
             }
-            let name = catalog.name_of(group);
+            let name = catalog.shown_name(group);
             if lost > 0 {
                 log.losses
                     .push(format!("the latest writes to {name} are lost ({lost} entries or more)"));
@@ -112,7 +112,7 @@ impl DamagedLog<'_> {
         let shared = replicas.iter().find(|(_, replica)| *replica.membership() != alone);
         let Some((&group, _)) = shared else { return Ok(None) };
         let catalog = self.catalog(&log.groups[&GroupId::SYSTEM]).unwrap_or_default();
-        Ok(Some(format!("{} has further members", catalog.name_of(group))))
+        Ok(Some(format!("{} has further members", catalog.shown_name(group))))
     }
 }
 

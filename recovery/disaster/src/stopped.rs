@@ -245,7 +245,7 @@ fn add_lost_replicas(nodes: &[StoppedNode], catalog: &Catalog, lost: &mut onefol
     for node in nodes {
         let path = node.data_dir.path.display();
         for group in &node.groups.lost {
-            let name = format!("what only {path} has of {}", catalog.name_of(*group));
+            let name = format!("what only {path} has of {}", catalog.shown_name(*group));
             lost.add(name, "its log cannot be applied to the damaged table".to_owned());
         }
     }

@@ -19,7 +19,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use onefold_admin::{ClusterStatus, GetClusterStatus, GetNodeStatus, NodeStatus, group_name};
+use onefold_admin::{
+    ClusterStatus, GetClusterStatus, GetNodeStatus, NodeStatus, group_name, shown_name,
+};
 use onefold_cipher::Key;
 use onefold_data_dir::{DataDir, DataDirError};
 use onefold_disaster::{RecoveryError, is_uncompacted};
@@ -356,7 +358,8 @@ fn missing_without(own: NodeId, status: &ClusterStatus, force: bool) -> Option<S
         return Some(format!("node {own} runs, on another copy of this directory"));
     }
     let groups = status.keyspaces.keys().copied().chain(COMMON_GROUPS).collect();
-    if let Some(reason) = lacking(own, &groups, &others, |group| status.group_name(group)) {
+    let name_of = |group| shown_name(&status.group_name(group)).to_owned();
+    if let Some(reason) = lacking(own, &groups, &others, name_of) {
         return Some(reason);
     }
     let Some(files) = &status.files else {

@@ -58,7 +58,7 @@ impl ClusterReport {
 
 /// The first of some groups by name, and how many more: a node is in hundreds.
 fn named(cluster: &ClusterReport, groups: &[GroupId]) -> Option<String> {
-    let first = cluster.group_name(*groups.first()?);
+    let first = cluster.title_of(*groups.first()?);
     Some(match groups.len() - 1 {
         0 => first,
         1 => format!("{first} and one more group"),
@@ -135,7 +135,7 @@ fn lag(cluster: &ClusterReport, groups: &Groups<'_>, found: &mut Vec<Finding>) {
             (counts && entries > LAG_ENTRIES_MAX).then_some((entries, report.group))
         });
         if let Some((entries, group)) = behind.max() {
-            let (node, name) = (node.node, cluster.group_name(group));
+            let (node, name) = (node.node, cluster.title_of(group));
             let problem = format!("node {node} is {entries} entries behind in {name}");
             let remedy = "if that does not fall, its disk or network is too slow for the load";
             found.push(Finding::new(Warning, Check::Replicas, problem, remedy).at(node));
@@ -148,10 +148,7 @@ fn quotas(cluster: &ClusterReport, found: &mut Vec<Finding>) {
     let led = cluster.healths().flat_map(|(_, health)| &health.keyspaces);
     let led: BTreeMap<_, _> = led.map(|usage| (usage.group, usage)).collect();
     for usage in led.values().filter(|usage| usage.quota_bytes > 0) {
-        let name = match usage.group {
-            GroupId::KV => "default".to_owned(),
-            group => cluster.group_name(group),
-        };
+        let name = cluster.shown_name(usage.group);
         let taken = usage.live_bytes.saturating_add(usage.history_bytes);
         let (severity, how) = match taken.saturating_mul(100) / usage.quota_bytes {
             _ if usage.is_full => (Failure, "refuses to grow".to_owned()),
@@ -168,7 +165,7 @@ fn quotas(cluster: &ClusterReport, found: &mut Vec<Finding>) {
 fn ports(cluster: &ClusterReport, found: &mut Vec<Finding>) {
     let of_keyspaces = cluster.statuses().flat_map(|node| {
         node.client_ports.iter().map(|port| {
-            (node.node, format!("keyspace {}", cluster.group_name(port.group)), &port.problem)
+            (node.node, format!("keyspace {}", cluster.shown_name(port.group)), &port.problem)
         })
     });
     let up: BTreeSet<NodeId> = cluster.statuses().map(|node| node.node).collect();

@@ -53,7 +53,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         if !is_led && members.is_empty() && all_answer && cluster.active_groups.contains(&group) {
             found.push(without_replica(cluster, group));
         } else if !is_led {
-            let name = cluster.group_name(group);
+            let name = cluster.title_of(group);
             let voters = if cluster.nodes.len() > 5 { "its nodes" } else { "the nodes" };
             let problem = format!("{name} has no leader: a majority of {voters} must run");
             let remedy = "start them, and see that they reach each other; if they are gone for good, run `onefold node revive`";
@@ -183,7 +183,7 @@ fn damaged_table(cluster: &ClusterReport, node: NodeId) -> Finding {
 
 /// A group whose nodes have all been removed.
 fn without_replica(cluster: &ClusterReport, group: GroupId) -> Finding {
-    let name = cluster.group_name(group);
+    let name = cluster.shown_name(group);
     let give_up = if group.is_keyspace() {
         format!("kv keyspace remove {name} --force")
     } else {
@@ -205,7 +205,7 @@ fn lost_state(
 ) -> Option<Finding> {
     let (lost, whole): (Vec<_>, Vec<_>) = members.into_iter().partition(|(_, is_lost)| *is_lost);
     let (first, _) = lost.first()?;
-    let name = cluster.group_name(group);
+    let name = cluster.title_of(group);
     if whole.is_empty() {
         let problem = format!("no node that answers has the data of {name} any more");
         let remedy = "start one that has it, with its whole data directory";

@@ -266,7 +266,7 @@ fn a_zone_with_too_many_votes_is_named() {
 fn replicas_that_lag_are_damaged_or_cut_off_are_named() {
     let mut facts = healthy(3);
     status(&mut facts, 2).groups[1].applied = LogIndex(1);
-    finds(&facts, &[(Warning, "node 2 is 99999 entries behind in kv")]);
+    finds(&facts, &[(Warning, "node 2 is 99999 entries behind in keyspace default")]);
     second(|it| it.replicas_damaged = 2, &[(Warning, "wrong bytes for 2 chunks")]);
     second(|it| it.unheard = [NodeId(3)].into(), &[(Warning, "node 2 hears nothing of node 3")]);
 }

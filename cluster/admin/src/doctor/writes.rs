@@ -26,7 +26,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
 fn partial_restores(cluster: &ClusterReport) -> Vec<Finding> {
     let warning = |problem, remedy| Finding::new(Severity::Warning, Check::Writes, problem, remedy);
     let keyspace = |&group| {
-        let name = cluster.group_name(group);
+        let name = cluster.title_of(group);
         // Why it is closed is not known here, and it may hold the only copy of its keys.
         let problem = format!(
             "{name} takes no writes: it is closed, as during a switch of sites or a restore"

@@ -263,9 +263,25 @@ impl ClusterReport {
         leaders(self.statuses())
     }
 
-    /// What a group is called in tables.
+    /// What a group is called in JSON, metrics and logs.
     pub fn group_name(&self, group: GroupId) -> String {
         self.keyspaces.get(&group).cloned().unwrap_or_else(|| group_name(group))
+    }
+
+    /// What a group is called in tables and commands.
+    pub fn shown_name(&self, group: GroupId) -> String {
+        crate::shown_name(&self.group_name(group)).to_owned()
+    }
+
+    /// A group's kind and name for a sentence, as in `keyspace default` and `group files`.
+    pub(crate) fn title_of(&self, group: GroupId) -> String {
+        let name = self.shown_name(group);
+        if group == GroupId::KV || group.is_keyspace() && self.keyspaces.contains_key(&group) {
+            format!("keyspace {name}")
+        } else {
+            // The name of an unknown group begins with that word.
+            format!("group {}", name.trim_start_matches("group "))
+        }
     }
 }
 

@@ -49,12 +49,12 @@ pub(super) type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 pub(super) async fn take(member: &Membership, step: Step, world: &World) -> Outcome {
     match step {
         Step::Change(group, change) => {
-            let name = member.catalog.get().name_of(group);
+            let name = member.catalog.get().shown_name(group);
             tracing::info!("changing the members of {name}: {}", describe(&change));
             order_change(member, group, change, world).await?;
         }
         Step::Transfer { group, from, to } => {
-            let name = member.catalog.get().name_of(group);
+            let name = member.catalog.get().shown_name(group);
             tracing::info!("{name} shall be led by node {to}, not {from}");
             order_hand_over(member, group, from, to).await?;
         }
@@ -102,7 +102,7 @@ pub(super) async fn advance_keyspaces(member: &Membership, steps: &[KeyspaceStep
 pub(super) async fn place(member: &Membership, places: Vec<Place>, world: &World) -> Outcome {
     for Place { group, members, reason } in &places {
         let name = match group.is_in_catalog() {
-            true => member.catalog.get().name_of(*group),
+            true => member.catalog.get().shown_name(*group),
             false => "system, kv and files".to_owned(),
         };
         tracing::info!("{name} shall be on the nodes {}: {reason}", list(members));
@@ -220,7 +220,7 @@ async fn retire(
     if !is_unwanted || !hosted(member, group)?.retire(left_by).await {
         return Err(RemoteError::new(RemoteCode::Conflict, "the replica is still in use"));
     }
-    tracing::info!("has given up its replica of {}", catalog.name_of(group));
+    tracing::info!("has given up its replica of {}", catalog.shown_name(group));
     Ok(())
 }
 

@@ -19,5 +19,5 @@ pub use placement::{
     ReplicaMove,
 };
 pub use revival::{Revival, RevivedGroup};
-pub use status::{ClientPort, GroupMembers, GroupReport, NodeStatus, Role, group_name};
+pub use status::{ClientPort, GroupMembers, GroupReport, NodeStatus, Role, group_name, shown_name};
 pub use zones::{MisplacedLeader, ZoneRules, ZoneSubject};

@@ -105,11 +105,17 @@ pub struct ClientPort {
     pub problem: Option<String>,
 }
 
-/// What a group is called in tables.
+/// What a group is called in JSON, metrics and logs, unless the catalog has a name for it.
 pub fn group_name(group: GroupId) -> String {
     match group {
         GroupId::SYSTEM | GroupId::KV | GroupId::NAMESPACE => group.to_string(),
         other if other.is_namespace() => other.to_string(),
         other => format!("group {other}"),
     }
+}
+
+/// What text for people calls the group that has this name in JSON, metrics and logs. The two differ only for the
+/// default keyspace, whose group is `kv` there. No keyspace can take that name.
+pub fn shown_name(name: &str) -> &str {
+    if name == "kv" { crate::catalog::DEFAULT_NAME } else { name }
 }

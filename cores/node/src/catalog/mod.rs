@@ -121,6 +121,11 @@ impl Catalog {
         self.of_group(group).map_or_else(|| group_name(group), |record| record.name.clone())
     }
 
+    /// What a group is called in text for people.
+    pub fn shown_name(&self, group: GroupId) -> String {
+        crate::api::shown_name(&self.name_of(group)).into()
+    }
+
     /// The keyspaces that users see.
     pub fn keyspaces(&self) -> impl Iterator<Item = &KeyspaceRecord> {
         self.all.values().filter(|record| record.group.is_keyspace())

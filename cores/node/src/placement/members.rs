@@ -242,7 +242,7 @@ pub fn may_remove(world: &World, catalog: &Catalog, node: NodeId) -> Result<(), 
         rest.retain(|voter| !leaves(voter));
         if view.members.voters.contains(&node) && !has_majority(&after, &rest) {
             let up = rest.intersection(&after.up).copied().collect();
-            return Err(MajorityLost { node, group: catalog.name_of(view.group), rest, up });
+            return Err(MajorityLost { node, group: catalog.shown_name(view.group), rest, up });
         }
     }
     Ok(())

@@ -1,35 +1,20 @@
 //! `onefold s3 key`: access keys of the S3 API.
 
-use std::collections::BTreeMap;
+mod policy;
+mod show;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
-use onefold_admin::{Holder, NewAccountKey, NewS3Key, S3Key, S3KeyDetails, S3KeyName};
+use onefold_admin::{NewAccountKey, NewS3Key, S3Key};
 use onefold_client::Client;
-use serde::Serialize;
-use serde_json::json;
 
-use crate::older_nodes::if_supported;
-use crate::output::{Format, print_outcome, print_rows, time};
+use crate::output::{Format, print_outcome};
 use crate::security::users::read_policy;
-
-/// The actions of `--read-only`.
-const READING: &[&str] = &["s3:Get*", "s3:List*"];
-
-/// The actions of `--objects-only`. Many clients create their bucket before each upload.
-const ON_OBJECTS: &[&str] = &[
-    "s3:Get*",
-    "s3:List*",
-    "s3:CreateBucket",
-    "s3:PutObject",
-    "s3:PutObject*Tagging",
-    "s3:PutObjectRetention",
-    "s3:PutObjectLegalHold",
-    "s3:DeleteObject*",
-    "s3:AbortMultipartUpload",
-];
+use crate::{Global, question};
+use policy::{ON_OBJECTS, READING, limits};
 
 /// What can be done with access keys.
 #[derive(Subcommand)]
@@ -38,6 +23,11 @@ pub enum KeyCommand {
     Create(CreateArgs),
     /// List the keys, without their secrets.
     List,
+    /// Show one key with its policy, without its secret.
+    Show {
+        /// The access key.
+        access_key: String,
+    },
     /// Make a successor with the rights of a key. The key goes on working for a while, and is then removed.
     Rotate {
         /// The access key.
@@ -96,22 +86,13 @@ pub struct CreateArgs {
     name: Option<String>,
 }
 
-/// A key as it is listed.
-#[derive(Serialize)]
-struct Listed {
-    #[serde(flatten)]
-    key: S3KeyName,
-    account: String,
-    user: Option<String>,
-    #[serde(flatten)]
-    details: S3KeyDetails,
-}
-
 /// Runs the verb.
-pub async fn run(command: KeyCommand, client: &Client, format: Format) -> anyhow::Result<()> {
+pub async fn run(command: KeyCommand, client: &Client, global: &Global) -> anyhow::Result<()> {
+    let format = global.format();
     match command {
-        KeyCommand::Create(arguments) => create(arguments, client, format).await,
-        KeyCommand::List => list(client, format).await,
+        KeyCommand::Create(arguments) => create(arguments, client, global).await,
+        KeyCommand::List => show::list(client, format).await,
+        KeyCommand::Show { access_key } => show::one(client, &access_key, format).await,
         KeyCommand::Rotate { access_key, overlap } => {
             print_key(&client.rotate_s3_key(&access_key, overlap).await?, format)
         }
@@ -119,17 +100,13 @@ pub async fn run(command: KeyCommand, client: &Client, format: Format) -> anyhow
             Ok(client.name_s3_key(&access_key, &name).await?)
         }
         KeyCommand::Remove { access_key } => {
-            let existed = client.remove_s3_key(&access_key).await?;
-            ensure!(
-                existed,
-                "there is no access key {access_key:?}; `onefold s3 key list` shows them"
-            );
+            ensure!(client.remove_s3_key(&access_key).await?, unknown(&access_key));
             Ok(())
         }
     }
 }
 
-async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyhow::Result<()> {
+async fn create(arguments: CreateArgs, client: &Client, global: &Global) -> anyhow::Result<()> {
     let CreateArgs {
         access_key,
         secret_key,
@@ -148,6 +125,10 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         let keys = client.s3_keys().await.unwrap_or_default();
         former = keys.into_iter().find(|key| key.access_key == *access_key);
     }
+    if let Some(key) = &former {
+        let consequence = format!("replaces the secret of the access key {}", key.access_key);
+        question::confirm_in_cluster(&consequence, global)?;
+    }
     let has_existed = former.is_some();
     let former = former.and_then(|key| key.policy);
     let actions = read_only.then_some(READING).or(objects_only.then_some(ON_OBJECTS));
@@ -165,7 +146,7 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         Some(account) => client.create_account_key(NewAccountKey { account, key: new }).await,
     };
     let key = key.map_err(crate::usage::if_invalid)?;
-    print_key(&key, format)?;
+    print_key(&key, global.format())?;
     if has_existed && draws_secret {
         eprintln!("the key existed, and its former secret no longer works");
     }
@@ -177,7 +158,7 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
     match former {
         Some(policy) if key.policy.as_ref() != Some(&policy) => {
             eprintln!(
-                "warning: the key had other limits; `onefold s3 key list --output json` shows those that hold now"
+                "warning: the key had other limits; `onefold s3 key show` has those that hold now"
             );
         }
         Some(_) if !asks_for_policy => {
@@ -197,124 +178,6 @@ fn print_key(key: &S3Key, format: Format) -> anyhow::Result<()> {
     print_outcome(format, key, &text)
 }
 
-async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
-    let mut accounts = BTreeMap::new();
-    for account in client.s3_accounts().await? {
-        accounts.extend(account.access_keys.into_iter().map(|key| (key, account.name.clone())));
-    }
-    let mut users = BTreeMap::new();
-    for info in if_supported(client.rights().await)?.unwrap_or_default() {
-        let (Holder::User(name) | Holder::Group(name)) = info.holder;
-        users.extend(info.access_keys.into_iter().map(|key| (key, name.clone())));
-    }
-    let details = if_supported(client.s3_key_details().await)?.map(|details| details.decode());
-    let mut details = details.transpose()?.unwrap_or_default().keys;
-    let mut keys = Vec::new();
-    for key in client.s3_keys().await? {
-        keys.push(Listed {
-            account: accounts.remove(&key.access_key).unwrap_or_default(),
-            user: users.remove(&key.access_key),
-            details: details.remove(&key.access_key).unwrap_or_default(),
-            key,
-        });
-    }
-    print_rows(
-        format,
-        &["access key", "valid", "may do", "account", "created", "last used", "name"],
-        &keys,
-        row,
-    )
-}
-
-fn row(Listed { key, account, user, details }: &Listed) -> Vec<String> {
-    let date = |seconds: u64| time(seconds.saturating_mul(1000));
-    let mut valid = if key.loopback_only { "on loopback" } else { "everywhere" }.to_owned();
-    valid.extend(details.expires_s.map(|expires_s| format!(" until {}", date(expires_s))));
-    let may = if key.policy.is_some() { "what its policy says" } else { "everything" };
-    let rights = match (user, &details.made_for) {
-        (Some(user), _) => format!("at most what {user} may"),
-        (None, Some(former)) => format!("nothing: it was made for a former user {former}"),
-        (None, None) => may.to_owned(),
-    };
-    vec![
-        key.access_key.clone(),
-        valid,
-        rights,
-        account.clone(),
-        details.created_s.map_or("-".to_owned(), date),
-        details.last_used_s.map_or("-".to_owned(), date),
-        details.name.clone().unwrap_or_default(),
-    ]
-}
-
-/// A policy that allows only some actions, or only some buckets. The limit that is not given stays as in the `former` one.
-fn limits(actions: Option<&[&str]>, buckets: &[String], former: Option<&str>) -> String {
-    let of_bucket = |name| [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
-    let resources: serde_json::Value = buckets.iter().flat_map(of_bucket).collect();
-    let simple = former.and_then(only_statement);
-    // In any other policy the two limits cannot be told apart, so the given one is added to it.
-    if simple.is_none()
-        && actions.is_some() == buckets.is_empty()
-        && let Some(former) = former
-    {
-        let denial = if let Some(actions) = actions {
-            json!({ "Effect": "Deny", "NotAction": actions, "Resource": ["*"] })
-        } else {
-            json!({ "Effect": "Deny", "Action": ["s3:*"], "NotResource": resources })
-        };
-        return with_statement(former, denial);
-    }
-    let everything = || json!({ "Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"] });
-    let mut statement = simple.unwrap_or_else(everything);
-    if let Some(actions) = actions {
-        statement["Action"] = json!(actions);
-    }
-    if !buckets.is_empty() {
-        statement["Resource"] = resources;
-    }
-    json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string()
-}
-
-/// A policy with one more statement, unless it has that. One that cannot be read has no others.
-fn with_statement(policy: &str, statement: serde_json::Value) -> String {
-    let mut policy: serde_json::Map<_, _> = serde_json::from_str(policy).unwrap_or_default();
-    let mut statements = match policy.remove("Statement") {
-        Some(serde_json::Value::Array(statements)) => statements,
-        single => Vec::from_iter(single),
-    };
-    if !statements.contains(&statement) {
-        statements.push(statement);
-    }
-    policy.insert("Statement".to_owned(), statements.into());
-    serde_json::Value::Object(policy).to_string()
-}
-
-/// The statement of a policy that does no more than allow some actions on some resources.
-fn only_statement(policy: &str) -> Option<serde_json::Value> {
-    let policy: serde_json::Value = serde_json::from_str(policy).ok()?;
-    let [statement] = policy["Statement"].as_array()?.as_slice() else { return None };
-    let has = |field: &str| statement.get(field).is_some();
-    (statement["Effect"] == "Allow" && has("Action") && has("Resource")).then(|| statement.clone())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_limit_only_narrows_a_policy_of_several_statements() {
-        let allow = |action| json!({ "Effect": "Allow", "Action": action, "Resource": "*" });
-        let former =
-            json!({ "Statement": [allow("s3:GetObject"), allow("s3:ListBucket")] }).to_string();
-        for (actions, buckets) in
-            [(Some(READING), vec![]), (Some(ON_OBJECTS), vec![]), (None, vec!["logs".to_owned()])]
-        {
-            let narrowed = limits(actions, &buckets, Some(&former));
-            onefold_authz::s3::check_key_policy(&narrowed).unwrap();
-            assert_eq!(limits(actions, &buckets, Some(&narrowed)), narrowed);
-            let policy: serde_json::Value = serde_json::from_str(&narrowed).unwrap();
-            assert_eq!(policy["Statement"][0], allow("s3:GetObject"));
-            assert_eq!(policy["Statement"][2]["Effect"], "Deny");
-        }
-    }
+fn unknown(access_key: &str) -> String {
+    format!("there is no access key {access_key:?}; `onefold s3 key list` shows them")
 }

@@ -4,27 +4,25 @@ mod flags;
 mod ls;
 mod restore;
 mod schedule;
+mod show;
 mod stopped;
 
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Subcommand;
-use onefold_backup::{
-    Backup, BackupName, CreateOptions, Depth, Expired, Held, Meter, Pruned, Repository,
-};
+use onefold_admin::Retention;
+use onefold_backup::{BackupName, CreateOptions, Depth, Expired, Held, Meter, Pruned, Repository};
 use onefold_disaster::StoppedImage;
 use onefold_image::{Cluster, Missing};
-use onefold_types::Timestamp;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Global;
-use crate::output::{
-    Format, Progress, Unit, bytes, counted, plain, print_outcome, print_rows, time_in_utc,
-};
+use crate::output::{Format, Progress, Unit, bytes, counted, plain, print_outcome, print_rows};
 use flags::{KeepArgs, Location, RateArgs, TargetArgs};
 pub use schedule::ScheduleCommand;
+use show::{Row, Summary};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the removal of a lock may hold up the end. One that stays goes stale.
@@ -49,12 +47,19 @@ pub enum BackupCommand {
         #[command(flatten)]
         stopped: stopped::StoppedArgs,
     },
-    /// Show the backups in a target. Needs no cluster.
+    /// List the backups in a target. Needs no cluster.
     List {
         #[command(flatten)]
         target: TargetArgs,
     },
-    /// Show the keyspaces, buckets or files in one backup. Needs no cluster.
+    /// Show one backup, and what it lacks. Needs no cluster.
+    Show {
+        #[command(flatten)]
+        target: TargetArgs,
+        /// Which backup [default: the newest].
+        name: Option<BackupName>,
+    },
+    /// List the keyspaces, buckets or files in one backup. Needs no cluster.
     Ls(ls::LsArgs),
     /// Read backups and compare them with their checksums. Needs no cluster.
     Verify {
@@ -73,7 +78,15 @@ pub enum BackupCommand {
     Restore(restore::RestoreArgs),
     /// Abandon interrupted restores of buckets, and free their space.
     Discard,
-    /// Remove backups, and the data that no other needs. Needs no cluster.
+    /// Remove the named backups, and the data that no other needs. Needs no cluster.
+    Remove {
+        #[command(flatten)]
+        target: TargetArgs,
+        /// As `list` shows them.
+        #[arg(required = true)]
+        names: Vec<BackupName>,
+    },
+    /// Remove the backups that the --keep flags do not ask for, and the data that no other needs. Needs no cluster.
     Prune {
         #[command(flatten)]
         target: TargetArgs,
@@ -111,7 +124,8 @@ pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> 
             );
             Ok(())
         }
-        BackupCommand::List { target } => list(&target.place()?, format).await,
+        BackupCommand::List { target } => show::list(&target.place()?, format).await,
+        BackupCommand::Show { target, name } => show::one(&target.place()?, name, format).await,
         BackupCommand::Ls(arguments) => ls::run(arguments, format).await,
         BackupCommand::Verify { target, rate, backup, quick } => {
             let depth = if quick { Depth::Packs } else { Depth::Bytes };
@@ -124,8 +138,11 @@ pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> 
             let text = format!("{buckets} unfinished buckets are discarded");
             print_outcome(format, &serde_json::json!({ "buckets": buckets }), &text)
         }
+        BackupCommand::Remove { target, names } => {
+            prune(&target.place()?, None, &names, false, format).await
+        }
         BackupCommand::Prune { target, keep, remove, dry_run } => {
-            prune(&target.place()?, &keep, &remove, dry_run, format).await
+            prune(&target.place()?, keep.retention(), &remove, dry_run, format).await
         }
         BackupCommand::Schedule(command) => schedule::run(command, global).await,
     }
@@ -187,53 +204,6 @@ async fn run_with_progress<T, E: Into<anyhow::Error>>(
     outcome.context("interrupted; run the same command again to go on")?
 }
 
-/// A backup as it is printed.
-#[derive(Serialize)]
-struct Summary {
-    taken: Timestamp,
-    cluster: String,
-    /// With the revision of each.
-    keyspaces: std::collections::BTreeMap<String, u64>,
-    buckets: Vec<String>,
-    keys: u64,
-    files: u64,
-    bytes: u64,
-    read_bytes: u64,
-    stored_bytes: u64,
-    duration_ms: u64,
-}
-
-#[derive(Serialize)]
-struct Row {
-    name: BackupName,
-    #[serde(flatten)]
-    summary: Option<Summary>,
-    problem: Option<String>,
-    #[serde(skip_serializing_if = "Missing::is_empty")]
-    missing: Missing,
-}
-
-impl From<&Backup> for Summary {
-    fn from(backup: &Backup) -> Self {
-        let (keyspaces, buckets) = (&backup.image.keyspaces, &backup.image.buckets);
-        Self {
-            taken: backup.image.taken,
-            cluster: backup.image.cluster.to_string(),
-            keyspaces: keyspaces
-                .iter()
-                .map(|it| (it.name.clone(), it.head.revision.get()))
-                .collect(),
-            buckets: buckets.iter().map(|it| it.name.clone()).collect(),
-            keys: keyspaces.iter().map(|it| it.head.keys).sum(),
-            files: buckets.iter().map(|it| it.files).sum(),
-            bytes: backup.bytes,
-            read_bytes: backup.read_bytes,
-            stored_bytes: backup.stored_bytes,
-            duration_ms: backup.duration_ms,
-        }
-    }
-}
-
 /// What is backed up.
 enum Origin {
     Cluster(Cluster),
@@ -283,33 +253,6 @@ async fn create(
     Ok(row.missing)
 }
 
-async fn list(place: &Location, format: Format) -> anyhow::Result<()> {
-    let found = place.open().await?.backups().await.with_context(|| place.target.to_string())?;
-    let rows: Vec<_> = found
-        .iter()
-        .map(|found| Row {
-            name: found.name,
-            summary: found.backup.as_ref().ok().map(Summary::from),
-            problem: found.backup.as_ref().err().map(ToString::to_string),
-            missing: found.backup.as_ref().map(|backup| backup.missing.clone()).unwrap_or_default(),
-        })
-        .collect();
-    let head = ["backup", "taken (UTC)", "cluster", "keys", "files", "size", "added", ""];
-    print_rows(format, &head, &rows, |row| {
-        let cells = row.summary.as_ref().map_or_else(Default::default, |it| {
-            let (keys, files) = (it.keys.to_string(), it.files.to_string());
-            let (size, added) = (bytes(it.bytes), bytes(it.stored_bytes));
-            [time_in_utc(it.taken.get()), it.cluster.clone(), keys, files, size, added]
-        });
-        let lacks = (!row.missing.is_empty()).then(|| format!("lacks {}", row.missing));
-        [row.name.to_string()]
-            .into_iter()
-            .chain(cells)
-            .chain(row.problem.clone().or(lacks))
-            .collect()
-    })
-}
-
 async fn verify(
     place: &Location,
     only: Option<BackupName>,
@@ -356,14 +299,14 @@ struct PruneReport {
 
 async fn prune(
     place: &Location,
-    keep: &KeepArgs,
+    retention: Option<Retention>,
     named: &[BackupName],
     is_dry_run: bool,
     format: Format,
 ) -> anyhow::Result<()> {
     let (repository, target) = (place.open().await?, || place.target.to_string());
     let Expired { removable: removed, held } =
-        repository.expired(keep.retention(), named).await.with_context(target)?;
+        repository.expired(retention, named).await.with_context(target)?;
     let verb = if is_dry_run { "would remove" } else { "removed" };
     let mut text: String = removed.iter().map(|name| format!("{verb} {name}\n")).collect();
     for held in &held {

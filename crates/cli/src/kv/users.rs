@@ -33,10 +33,16 @@ pub enum UserCommand {
         /// The user.
         name: String,
     },
-    /// List the users, or the roles of one.
+    /// List the users.
     List {
-        /// The user.
+        /// The same as `show` for this user.
+        #[arg(hide = true)]
         name: Option<String>,
+    },
+    /// Show the roles of one user.
+    Show {
+        /// The user.
+        name: String,
     },
     /// Give a user a role.
     Grant {
@@ -67,10 +73,16 @@ pub enum RoleCommand {
         /// The role.
         name: String,
     },
-    /// List the roles, or what one may do.
+    /// List the roles.
     List {
-        /// The role.
+        /// The same as `show` for this role.
+        #[arg(hide = true)]
         name: Option<String>,
+    },
+    /// Show what one role may do.
+    Show {
+        /// The role.
+        name: String,
     },
     /// Let a role do something with keys.
     Grant {
@@ -145,7 +157,7 @@ pub async fn run_user(command: UserCommand, auth: &dyn Auth, format: Format) -> 
         UserCommand::List { name: None } => {
             return print_names(auth, AuthQuery::Users, "user", format).await;
         }
-        UserCommand::List { name: Some(name) } => {
+        UserCommand::Show { name } | UserCommand::List { name: Some(name) } => {
             return print_names(auth, AuthQuery::User(name), "role", format).await;
         }
         UserCommand::Create { name, no_password } => {
@@ -195,7 +207,7 @@ pub async fn run_role(command: RoleCommand, auth: &dyn Auth, format: Format) -> 
         RoleCommand::List { name: None } => {
             return print_names(auth, AuthQuery::Roles, "role", format).await;
         }
-        RoleCommand::List { name: Some(name) } => {
+        RoleCommand::Show { name } | RoleCommand::List { name: Some(name) } => {
             let answer = auth.ask(AuthQuery::Role(name)).await?;
             let granted: Vec<Granted> = answer.permissions.into_iter().map(Into::into).collect();
             return print_rows(format, &["permission", "keys"], &granted, |granted| {

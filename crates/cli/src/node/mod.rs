@@ -1,27 +1,25 @@
 //! `onefold node`: the cluster's nodes.
 
-use std::collections::BTreeMap;
+mod show;
+
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
 use onefold_admin::doctor::judge_zone_loss;
-use onefold_admin::{
-    Maintenance, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name,
-};
+use onefold_admin::{Maintenance, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState};
 use onefold_client::Client;
 use onefold_node::{
     Repair, RepairOptions, SecurityConfig, connector_of_encrypted_data_dir, repair,
 };
 use onefold_tls::{Connector, Protocol};
-use onefold_types::{GroupId, NodeId};
+use onefold_types::NodeId;
 
 use crate::Global;
-use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows, time};
+use crate::output::{Format, Progress, Unit, print_json, print_outcome, time};
 use crate::security::keys::KeyArgs;
 use crate::security::{TokenArgs, login};
-use crate::status::SMALL_CLUSTER_NODES_MAX;
 use crate::{duration, recovery, revive};
 
 /// How often a node that goes is looked at.
@@ -33,9 +31,6 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// A node that is in no group is removed within this time, unless a group has no leader.
 const LAST_STEP_TIME: Duration = Duration::from_secs(10);
 
-/// How long the names of keyspaces may hold up the list of nodes.
-const NAMES_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// What can be done.
 #[derive(Subcommand)]
 pub enum NodeCommand {
@@ -44,6 +39,12 @@ pub enum NodeCommand {
         /// Show removed nodes too.
         #[arg(long)]
         all: bool,
+    },
+    /// Show one node: its groups, addresses, version, processor and memory.
+    Show {
+        /// The node's number.
+        #[arg(value_parser = crate::usage::node_number)]
+        node: u64,
     },
     /// Print a token with which one more node joins an encrypted cluster.
     Invite(TokenArgs),
@@ -62,6 +63,7 @@ pub enum NodeCommand {
     /// Decommission a node: move its data to other nodes, and remove it for good.
     Remove {
         /// The node's number.
+        #[arg(value_parser = crate::usage::node_number)]
         node: u64,
         /// Give up what only this node holds, instead of waiting until it is copied.
         #[arg(long)]
@@ -73,6 +75,7 @@ pub enum NodeCommand {
     /// Move leaderships and file data off a node, and its Raft replicas too if other nodes can take them.
     Drain {
         /// The node's number.
+        #[arg(value_parser = crate::usage::node_number)]
         node: u64,
         /// Make a drained node an active one again.
         #[arg(long)]
@@ -84,6 +87,7 @@ pub enum NodeCommand {
     /// Announce that a node will be down for a while, so that it keeps its votes, keyspaces and chunks meanwhile.
     Maintenance {
         /// The node's number.
+        #[arg(value_parser = crate::usage::node_number)]
         node: u64,
         /// For how long from now, such as 30m or 4h; at most a week.
         #[arg(long = "for", default_value = "1h", value_name = "TIME", value_parser = duration::parse)]
@@ -126,17 +130,9 @@ pub enum NodeCommand {
 pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
     let format = global.format();
     match command {
-        NodeCommand::List { all } => {
-            let client = global.client().await?;
-            let mut nodes = client.nodes().await?;
-            nodes.retain(|node| all || node.state != NodeState::Removed);
-            if format == Format::Table && nodes.len() > SMALL_CLUSTER_NODES_MAX {
-                nodes.sort_by_key(|node| {
-                    (node.state == NodeState::Removed, node.up, node.state == NodeState::Active)
-                });
-                println!("{}\n", count_by_state(&nodes));
-            }
-            list(&nodes, &keyspace_names(&client, &nodes).await, format)
+        NodeCommand::List { all } => show::list(&global.client().await?, all, format).await,
+        NodeCommand::Show { node } => {
+            show::one(&global.client().await?, NodeId(node), format).await
         }
         NodeCommand::Invite(token) => {
             let text = global.client().await?.invite_node(token.valid_for).await?;
@@ -179,8 +175,8 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
         }
         NodeCommand::Maintenance { node, time: length, end } => {
             let (node, seconds) = (NodeId(node), if end { 0 } else { length.as_secs() });
-            let until =
-                global.client().await?.set_maintenance(Maintenance::new(node, seconds)).await?;
+            let set = global.client().await?.set_maintenance(Maintenance::new(node, seconds)).await;
+            let until = set.map_err(crate::usage::if_invalid)?;
             let text = match seconds {
                 0 => format!("node {node} is not under maintenance"),
                 _ => format!("node {node} is under maintenance until {}", time(until.get())),
@@ -314,71 +310,6 @@ async fn add(
             Ok(())
         }
     }
-}
-
-/// As in `100 nodes: 97 active, 1 draining, 2 unreachable`.
-fn count_by_state(nodes: &[NodeInfo]) -> String {
-    let mut counts = BTreeMap::<_, usize>::new();
-    for node in nodes {
-        let is_silent = node.state.is_member() && !node.up;
-        *counts.entry(if is_silent { "unreachable" } else { node.state.name() }).or_default() += 1;
-    }
-    let counts: Vec<_> = counts.iter().map(|(state, count)| format!("{count} {state}")).collect();
-    format!("{} nodes: {}", nodes.len(), counts.join(", "))
-}
-
-/// The keyspaces by their groups. Without a majority they are not known, and the nodes are listed all the same.
-async fn keyspace_names(client: &Client, nodes: &[NodeInfo]) -> BTreeMap<GroupId, String> {
-    let mut seats = nodes.iter().flat_map(|node| &node.groups);
-    if !seats.any(|seat| seat.group.is_in_catalog() && !seat.group.is_namespace()) {
-        return BTreeMap::new();
-    }
-    let Ok(Ok(keyspaces)) = tokio::time::timeout(NAMES_TIMEOUT, client.keyspaces()).await else {
-        return BTreeMap::new();
-    };
-    // The default keyspace is `kv` here, as in `onefold status`.
-    let created = keyspaces.into_iter().filter(|keyspace| keyspace.group.is_in_catalog());
-    created.map(|keyspace| (keyspace.group, keyspace.name)).collect()
-}
-
-fn list(
-    nodes: &[NodeInfo],
-    keyspaces: &BTreeMap<GroupId, String>,
-    format: Format,
-) -> anyhow::Result<()> {
-    let name = |group| keyspaces.get(&group).cloned().unwrap_or_else(|| group_name(group));
-    let head =
-        ["node", "address", "zone/rack", "state", "up", "voter of", "learner of", "leads", "lag"];
-    print_rows(format, &head, nodes, |node| {
-        let seats = |is_meant: fn(Seat) -> bool| {
-            let seats = node.groups.iter().filter(|seat| is_meant(seat.seat));
-            crate::status::names(seats.map(|seat| seat.group), name)
-        };
-        let lag = node.groups.iter().filter_map(|seat| seat.lag).max();
-        let mut state = node.state.name().to_owned();
-        let is_coming = matches!(node.state, NodeState::Invited | NodeState::Joining);
-        if let Some(other) = node.replaces.filter(|_| is_coming) {
-            state = format!("{state} for {other}");
-        }
-        if let Some(chunks) = node.chunks_left {
-            state = format!("{state}, {chunks} chunks left");
-        }
-        vec![
-            node.node.to_string(),
-            node.address.clone(),
-            node.location.to_string(),
-            state,
-            if node.up { "yes" } else { "no" }.to_owned(),
-            seats(|seat| seat == Seat::Voter),
-            seats(|seat| seat != Seat::Voter),
-            node.leads().to_string(),
-            lag.map(|lag| lag.to_string()).unwrap_or_default(),
-        ]
-    })?;
-    if format == Format::Table && nodes.iter().all(|node| node.groups.is_empty()) {
-        println!("! no group has a leader: a majority of the nodes must run");
-    }
-    Ok(())
 }
 
 /// What a node that goes comes to.

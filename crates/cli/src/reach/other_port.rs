@@ -17,10 +17,12 @@ const PROBED_MAX: usize = 3;
 pub async fn refuse_other_port(addresses: &[String], keys: Option<&Keys>) -> anyhow::Result<()> {
     for address in addresses.iter().take(PROBED_MAX) {
         let Some(what) = describe(address, keys).await else { continue };
-        bail!(
+        let message = format!(
             "no cluster answers: {address} {what}; --endpoint and ONEFOLD_ENDPOINT take a node's peer address, \
              which is its --listen (usually port 7000)"
         );
+        ensure_usage!(!address.contains("://"), "{message}");
+        bail!(message);
     }
     Ok(())
 }

@@ -40,6 +40,15 @@ fn there_is_one_verb_for_each_of_create_list_show_and_remove() {
 }
 
 #[test]
+fn what_can_be_listed_can_be_shown() {
+    for Verb { path, command, .. } in Verb::all() {
+        let has = |verb| command.get_subcommands().any(|it| it.get_name() == verb);
+        // The list of zones is a table of the distances between them.
+        assert!(!has("list") || has("show") || path == "onefold zone", "{path} lacks `show`");
+    }
+}
+
+#[test]
 fn short_help_fits_on_a_screen_and_has_the_global_flags_apart() {
     let mut brief = help::brief(command_line()).term_width(100);
     let mut too_long = Vec::new();
@@ -62,11 +71,15 @@ fn every_command_has_an_example() {
     }
 }
 
-/// The command in a line of shell, with 1 for each variable.
+/// The command in a line of shell, with a fitting value for each variable.
 fn parse(command: &mut Command, example: &str) -> Cli {
     let own = &example[example.find("onefold").unwrap()..];
     let own = own.split(['<', '>', ')']).next().unwrap();
-    let words = own.split_whitespace().map(|word| if word.starts_with('$') { "1" } else { word });
+    let words = own.split_whitespace().map(|word| match word {
+        "$BACKUP" => "20270101T020000.000Z",
+        _ if word.starts_with('$') => "1",
+        _ => word,
+    });
     let matches = command.try_get_matches_from_mut(words);
     Cli::from_arg_matches(&matches.unwrap_or_else(|error| panic!("{example}: {error}"))).unwrap()
 }

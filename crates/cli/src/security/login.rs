@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow};
 use onefold_admin::{Claimant, redeem};
 use onefold_node::is_loopback;
-use onefold_tls::{Login, NewKey, TlsError, Token, write_public};
+use onefold_tls::{Keys, Login, NewKey, TlsError, Token, write_public};
 use onefold_types::address;
 
 use super::device_login::Cluster;
@@ -60,8 +60,10 @@ pub async fn run(
         let certificates = redeem(&token, Claimant::User(key.public().to_vec())).await?;
         (token.addresses, certificates)
     };
-    Login::write(&path, &addresses, &(certificates + &key.secret_pem()))?;
-    let keys = Login::read(&path)?.keys;
+    let pem = certificates + &key.secret_pem();
+    let keys = Keys::from_pem(&pem)?;
+    keep_other_cluster(&path, &keys)?;
+    Login::write(&path, &addresses, &pem)?;
     // etcdctl takes no file of authorities that has a key in it.
     write_public(&path.with_extension("ca.pem"), &keys.trusted_pem())?;
     let subject = keys.subject().context("the certificate names nobody")?;
@@ -75,6 +77,25 @@ pub async fn run(
         &serde_json::json!({ "user": subject.name, "role": subject.role, "login": login, "id": subject.login }),
         &text,
     )
+}
+
+/// Moves the login of another cluster out of the way. It may be somebody's only one, and nobody can be asked, since
+/// the token comes on standard input.
+fn keep_other_cluster(path: &Path, new: &Keys) -> anyhow::Result<()> {
+    let is_other = Login::read(path).is_ok_and(|old| old.keys.trusted_pem() != new.trusted_pem());
+    // A link leads to a node's own login, which stays.
+    if !is_other || path.is_symlink() {
+        return Ok(());
+    }
+    let mut names = (1_u32..).map(|number| path.with_extension(format!("{number}.pem")));
+    let kept = names.find(|name| !name.exists()).context("no name is free")?;
+    let shown = kept.display();
+    std::fs::rename(path, &kept).with_context(|| format!("cannot write {shown}"))?;
+    eprintln!(
+        "warning: the former login is of another cluster, and is now {shown}; to use both, run `onefold context \
+         create NAME --login {shown}`"
+    );
+    Ok(())
 }
 
 fn read_token() -> std::io::Result<String> {

@@ -2,7 +2,8 @@
 
 mod device_login;
 pub mod flags;
-pub mod import;
+pub mod holders;
+mod import;
 pub mod jobs;
 pub mod keys;
 pub mod login;

@@ -11,10 +11,12 @@ use onefold_client::Client;
 use onefold_tls::Role;
 use serde_json::json;
 
-use crate::output::{Format, print_outcome, print_rows};
+use crate::output::{Format, fields_of, print_fields, print_outcome, print_rows};
 use crate::text_file;
 
 const FILE_BYTES_MAX: u64 = 512 << 10;
+
+const HEAD: [&str; 7] = ["name", "issuer", "client", "session", "users", "signed in", "error"];
 
 /// What can be done with identity providers.
 #[derive(Subcommand)]
@@ -23,6 +25,11 @@ pub enum ProviderCommand {
     Create(Box<AddArgs>),
     /// List the providers and their bindings, without secrets.
     List,
+    /// Show one provider with all its settings and bindings, without secrets.
+    Show {
+        /// The provider.
+        name: String,
+    },
     /// Remove a provider. Its users and bound subjects lose all access; the users keep their names and grants.
     Remove {
         /// The provider.
@@ -110,11 +117,9 @@ pub async fn run(command: ProviderCommand, client: &Client, format: Format) -> a
     match command {
         ProviderCommand::Create(arguments) => add(*arguments, client, format).await,
         ProviderCommand::List => list(client, format).await,
+        ProviderCommand::Show { name } => show(client, &name, format).await,
         ProviderCommand::Remove { name } => {
-            ensure!(
-                client.remove_provider(&name).await?,
-                "there is no provider {name:?}; `onefold provider list` shows them"
-            );
+            ensure!(client.remove_provider(&name).await?, unknown(&name));
             print_outcome(format, &json!({ "removed": name }), &format!("removed {name}"))
         }
         ProviderCommand::Bind { name, subject, user } => {
@@ -172,23 +177,7 @@ fn read(path: Option<&Path>) -> anyhow::Result<Option<String>> {
 
 async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
     let all = client.providers().await?;
-    let head = ["name", "issuer", "client", "session", "users", "signed in", "error"];
-    print_rows(
-        format,
-        &head,
-        &all,
-        |ProviderInfo { provider, users, signed_in, error, .. }| {
-            vec![
-                provider.name.clone(),
-                provider.issuer.clone(),
-                provider.client_id.clone().unwrap_or_default(),
-                duration(provider.session_seconds),
-                users.to_string(),
-                signed_in.to_string(),
-                error.clone().unwrap_or_default(),
-            ]
-        },
-    )?;
+    print_rows(format, &HEAD, &all, row)?;
     let mut bindings = Vec::new();
     for info in &all {
         for (subject, user) in &info.bindings {
@@ -200,4 +189,45 @@ async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
         print_rows(format, &["provider", "subject", "acts as"], &bindings, Vec::clone)?;
     }
     Ok(())
+}
+
+async fn show(client: &Client, name: &str, format: Format) -> anyhow::Result<()> {
+    let found = client.providers().await?.into_iter().find(|info| info.provider.name == name);
+    let info = found.with_context(|| unknown(name))?;
+    let provider = &info.provider;
+    let mut fields = fields_of(&HEAD, row(&info));
+    fields.extend([
+        ("audiences", provider.audiences.join(" ")),
+        ("scopes", provider.scopes.join(",")),
+        ("jwks url", provider.jwks_url.clone().unwrap_or_default()),
+        ("user claim", provider.user_claim.clone()),
+        ("groups claim", provider.groups_claim.clone()),
+        ("prefix", provider.prefix.clone()),
+    ]);
+    for group in &provider.allowed_groups {
+        fields.push(("allowed group", group.clone()));
+    }
+    for (group, role) in &provider.roles {
+        fields.push(("role", format!("{group}={}", role.name())));
+    }
+    for (subject, user) in &info.bindings {
+        fields.push(("binding", format!("{subject} acts as {user}")));
+    }
+    print_fields(format, &info, &fields)
+}
+
+fn unknown(name: &str) -> String {
+    format!("there is no provider {name:?}; `onefold provider list` shows them")
+}
+
+fn row(ProviderInfo { provider, users, signed_in, error, .. }: &ProviderInfo) -> Vec<String> {
+    vec![
+        provider.name.clone(),
+        provider.issuer.clone(),
+        provider.client_id.clone().unwrap_or_default(),
+        duration(provider.session_seconds),
+        users.to_string(),
+        signed_in.to_string(),
+        error.clone().unwrap_or_default(),
+    ]
 }

@@ -6,16 +6,17 @@ use std::str::FromStr;
 use anyhow::{Context, ensure};
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use onefold_admin::{Explanation, Grant, Holder, HolderInfo, NetworkGrant, RightsChange, User};
+use onefold_admin::{Explanation, Grant, Holder, NetworkGrant, RightsChange, User};
 use onefold_authz::s3::Policy;
 use onefold_client::Client;
 use onefold_tls::Role;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::TokenArgs;
+use super::holders;
 use super::import::{self, ImportArgs};
 use super::revoke::{self, RevokeArgs};
-use crate::output::{Format, print_outcome, print_rows};
+use crate::output::{Format, print_outcome};
 
 /// What can be done with users.
 #[derive(Subcommand)]
@@ -107,6 +108,11 @@ pub enum GroupCommand {
 pub enum RightsCommand {
     /// List them with their rights.
     List,
+    /// Show one with its rights and its policy.
+    Show {
+        /// Its name.
+        name: String,
+    },
     /// Give rights, such as own:bucket/ann-*, write:keyspace/default or read:service/shop.
     Grant {
         /// To whom.
@@ -298,8 +304,10 @@ async fn run_rights(
 ) -> anyhow::Result<()> {
     let (name, change) = match command {
         RightsCommand::List => {
-            return list(client, matches!(holder(String::new()), Holder::User(_)), format).await;
+            let of_users = matches!(holder(String::new()), Holder::User(_));
+            return holders::list(client, of_users, format).await;
         }
+        RightsCommand::Show { name } => return holders::show(client, holder(name), format).await,
         RightsCommand::Grant { name, grants } => {
             let (grants, on_network) = by_sort(grants);
             if !on_network.is_empty() {
@@ -351,45 +359,4 @@ pub fn read_policy(file: &Path) -> anyhow::Result<String> {
         eprintln!("warning: the policy allows {action:?}, which has no effect here");
     }
     Ok(text)
-}
-
-async fn list(client: &Client, of_users: bool, format: Format) -> anyhow::Result<()> {
-    let (all, on_network) = tokio::try_join!(client.rights(), client.network_grants())?;
-    let row = |HolderInfo { holder, role, rights, memberships, access_keys }| {
-        let mut grants: Vec<String> = rights.grants.iter().map(Grant::to_string).collect();
-        grants.extend(on_network.get(&holder).into_iter().flatten().map(NetworkGrant::to_string));
-        match holder {
-            Holder::User(name) => {
-                json!({ "name": name, "role": role, "groups": memberships, "grants": grants, "policy": rights.policy, "keys": access_keys })
-            }
-            Holder::Group(name) => {
-                json!({ "name": name, "users": memberships, "grants": grants, "policy": rights.policy })
-            }
-        }
-    };
-    let rows: Vec<_> =
-        all.into_iter().filter(|it| it.role.is_some() == of_users).map(row).collect();
-    let head: &[_] = if of_users {
-        &["name", "role", "groups", "grants", "policy", "keys"]
-    } else {
-        &["name", "users", "grants", "policy"]
-    };
-    print_rows(format, head, &rows, |row| {
-        let cell = |name: &&str| match &row[name] {
-            Value::Array(items) => {
-                let word = |item: &Value| match item.as_str() {
-                    Some(text)
-                        if !text.contains(|sign: char| sign.is_whitespace() || sign == '"') =>
-                    {
-                        text.to_owned()
-                    }
-                    _ => item.to_string(),
-                };
-                items.iter().map(word).collect::<Vec<_>>().join(" ")
-            }
-            Value::String(_) if *name == "policy" => "yes".to_owned(),
-            other => other.as_str().unwrap_or_default().to_owned(),
-        };
-        head.iter().map(cell).collect()
-    })
 }

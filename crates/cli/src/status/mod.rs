@@ -70,7 +70,8 @@ impl StatusArgs {
     }
 }
 
-async fn report(client: &Client, parts: ReportParts) -> Result<ClusterReport, ClientError> {
+/// The report, also from a node of an earlier release.
+pub async fn report(client: &Client, parts: ReportParts) -> Result<ClusterReport, ClientError> {
     match client.report(parts).await {
         Err(error) if compat::is_unknown(&error) => compat::status_report(client, parts).await,
         answer => answer,

@@ -38,7 +38,7 @@ fn cells(
         status.etcd.clone(),
         status.s3.clone(),
         status.http.clone(),
-        names(led(status, leaders), |group| cluster.group_name(group)),
+        names(led(status, leaders), |group| cluster.shown_name(group)),
         bytes(status.log_bytes),
         bytes(status.table_bytes),
     ]);
@@ -81,7 +81,7 @@ pub(super) fn summary(status: &ClusterReport) -> Vec<String> {
             .filter(|report| report.group == *group)
             .flat_map(|report| &report.members.voters);
         let voters: Vec<_> = voters.map(ToString::to_string).collect();
-        let name = plain(status.group_name(*group));
+        let name = plain(status.shown_name(*group));
         lines.push(match voters.is_empty() {
             true => format!("{name} is led by node {leader}"),
             false => {

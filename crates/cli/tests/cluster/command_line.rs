@@ -48,6 +48,11 @@ fn what_destroys_asks_on_a_terminal_and_nowhere_else() {
         echo n | onefold kv del --prefix c/; fails onefold kv get c/1
         answer n 'kv del d'; fails onefold kv get d
 
+        onefold s3 key create --access-key app --bucket photos --read-only
+        fails answer n 's3 key create --access-key app --objects-only'; grep 'replaces the secret' said
+        onefold s3 key show app | grep 'may do *read in photos$'
+        answer n 's3 key create --access-key other'
+
         onefold kv keyspace create one; onefold kv keyspace create two
         fails onefold kv keyspace remove one
         fails answer y 'kv keyspace remove one'
@@ -86,6 +91,21 @@ fn contexts_switch_between_clusters_and_keep_logins_secret() {
 }
 
 #[test]
+fn a_login_does_not_destroy_that_of_another_cluster() {
+    let mut site = Site::new();
+    site.found(1, "");
+    site.found(2, "");
+    site.must(
+        r#"log_in() { onefold user create ann --role admin --login n$1/tls/admin.pem | onefold login --login ann.pem; }
+        log_in 1; log_in 1; [ ! -e ann.1.pem ]
+        onefold kv put name first --login ann.pem
+        log_in 2 2>said; grep ann.1.pem said
+        fails onefold kv get name --login ann.pem
+        onefold kv get name --login ann.1.pem"#,
+    );
+}
+
+#[test]
 fn the_login_of_an_earlier_trial_is_left_out_only_while_the_users_plaintext_node_runs() {
     let mut site = Site::new();
     site.found(1, "");
@@ -120,7 +140,10 @@ fn errors_name_the_flag_or_the_name_that_helps() {
     site.refuses(&format!("{onefold} fs ls /phtoos"), r#"did you mean "photos"?"#);
     site.refuses(&format!("{onefold} kv get k --keyspace biling"), r#"did you mean "billing"?"#);
     site.refuses(&format!("{onefold} user remove alcie"), r#"did you mean "alice"?"#);
-    site.until(&format!("{onefold} node list | grep billing"));
+    site.refuses(&format!("{onefold} user show alcie"), r#"did you mean "alice"?"#);
+    site.until(&format!("{onefold} node list | grep 'system default files billing'"));
+    site.must(&format!("exits 2 2 {onefold} node maintenance 1 --for 8d"));
+    site.must("exits 2 2 onefold status --endpoint http://$PEER1");
 }
 
 #[test]

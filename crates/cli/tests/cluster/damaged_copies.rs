@@ -394,7 +394,7 @@ async fn each_group_that_was_set_back_is_found_although_it_has_more_entries_by_n
     restart(&mut site, "rm -r n1; mv old n1");
     site.must(&write(5));
     let names = Vec::from_iter(lineage(&second.watermarks).await.rolled_back.into_values());
-    for name in ["the group kv", "the group files/1"] {
+    for name in ["the keyspace default", "the group files/1"] {
         assert!(names.iter().any(|found| found == name), "{names:?}");
     }
 

@@ -70,7 +70,7 @@ fn a_lost_batch_costs_only_what_the_table_lacks_and_that_needs_consent() {
     for file in ["format", "store/keyspaces/1/current", "store/keyspaces/0/v*"] {
         damage(&site, &format!("n1/table/data/{file}"), 10, 1);
     }
-    site.refuses(REPAIR, "the latest writes to kv are lost");
+    site.refuses(REPAIR, "the latest writes to default are lost");
     site.refuses("onefold backup create saved --data-dir n1", "--allow-missing");
     site.must("onefold backup create saved --data-dir n1 --allow-missing; onefold backup ls saved /docs | grep first");
     site.must(&format!("{REPAIR} --force"));

@@ -333,6 +333,7 @@ async fn pause(
 pub fn describe(catalog: &Catalog, group: GroupId) -> String {
     match catalog.of_group(group).filter(|_| group.is_keyspace()) {
         Some(record) => format!("the keyspace {}", record.name),
+        None if group == GroupId::KV => format!("the keyspace {DEFAULT_KEYSPACE}"),
         None => format!("the group {}", group_name(group)),
     }
 }
