@@ -288,7 +288,8 @@ async fn kill_leader(
     let node = service.lead(leader).await?;
     let status = client.status().await?;
     let led = status.groups().into_iter().filter(|group| status.leader(*group) == Some(node));
-    let led = led.map(onefold_admin::group_name).collect::<Vec<_>>().join(", ");
+    let name = |group| onefold_admin::shown_name(&onefold_admin::group_name(group)).to_owned();
+    let led = Vec::from_iter(led.map(name)).join(", ");
     cluster.kill_node(node.get()).await?;
     let was = if led.is_empty() {
         "primary of the service".to_owned()
