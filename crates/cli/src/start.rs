@@ -26,7 +26,7 @@ use crate::log_json::LogFormat;
 use crate::output::bytes;
 use crate::recovery;
 use crate::security::flags::SecurityArgs;
-use crate::security::{login, plaintext_ports};
+use crate::security::{login, plaintext_nodes};
 use crate::size;
 use crate::store_options::StoreArgs;
 use crate::usage::{WrongUsage, split_address};
@@ -271,7 +271,7 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
     let optional = [advertise, etcd_listen, s3_listen, http_listen].into_iter().flatten();
     optional.chain(join).chain([listen]).for_each(add_brackets);
     let config = config(&arguments)?;
-    let _claim = claim_plaintext_port(&config);
+    let _claim = claim_plaintext_address(&config);
     let shutdown = CancellationToken::new();
     let watchdog = Watchdog::start()?;
     stop_on_signals(shutdown.clone(), watchdog.clone(), arguments.stop_with_stdin)?;
@@ -300,14 +300,14 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
 }
 
 /// Has this user's commands reach a node without TLS, although they have the login of another cluster.
-fn claim_plaintext_port(config: &NodeConfig) -> Option<std::fs::File> {
+fn claim_plaintext_address(config: &NodeConfig) -> Option<std::fs::File> {
     // A node that has had TLS keeps it without any flag.
     let had_tls = SecurityConfig::admin_login(&config.data_dir).symlink_metadata().is_ok();
     if had_tls || !matches!(config.security.encryption, Encryption::Off) {
         return None;
     }
-    let (_, port) = split_address(&config.listen).ok()?;
-    plaintext_ports::claim(&login::usual_path()?, port)
+    let (host, port) = split_address(&config.listen).ok()?;
+    plaintext_nodes::claim(&login::usual_path()?, host, port)
 }
 
 fn print_login_hint(login: &Path) {

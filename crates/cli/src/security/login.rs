@@ -11,7 +11,7 @@ use onefold_tls::{Keys, Login, NewKey, TlsError, Token, write_public};
 use onefold_types::address;
 
 use super::device_login::Cluster;
-use super::plaintext_ports;
+use super::plaintext_nodes;
 use crate::output::{Format, print_outcome};
 
 /// As `--login`: connect in plain text.
@@ -145,8 +145,8 @@ fn is_plaintext(usual_login: &Path, addresses: &[String]) -> bool {
     let mut is_claimed = false;
     for address in addresses {
         let local = address::split(address).filter(|(host, _)| is_loopback(host));
-        let Some((_, port)) = local else { return false };
-        is_claimed |= plaintext_ports::is_claimed(usual_login, port);
+        let Some((host, port)) = local else { return false };
+        is_claimed |= plaintext_nodes::is_claimed(usual_login, host, port);
     }
     is_claimed
 }

@@ -7,7 +7,7 @@ mod import;
 pub mod jobs;
 pub mod keys;
 pub mod login;
-pub mod plaintext_ports;
+pub mod plaintext_nodes;
 pub mod providers;
 mod revoke;
 pub mod users;
