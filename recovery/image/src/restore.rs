@@ -340,9 +340,9 @@ impl Restore<'_> {
             wanted.keyspace.limits = KeyspaceLimits::default();
         }
         let check = |image: &Image| match image.manifest().keyspace(name) {
-            Some(it) if !is_blank(&it.head) && !it.head.is_copy => {
-                refused(format!("the keyspace {name:?} has data; restore under another name"))
-            }
+            Some(it) if !is_blank(&it.head) && !it.head.is_copy => refused(format!(
+                "the keyspace {name:?} has data; restore under another name, with --to"
+            )),
             _ => Ok(()),
         };
         check(&before)?;
@@ -413,7 +413,9 @@ impl Restore<'_> {
         let bucket = manifest.bucket(from).ok_or_else(|| lacks(Part::Bucket(from.to_owned())))?;
         onefold_files::validate_bucket_name(name).or_else(|error| refused(error.to_string()))?;
         if before.manifest().bucket(name).is_some() {
-            return refused(format!("the bucket {name:?} exists; restore under another name"));
+            return refused(format!(
+                "the bucket {name:?} exists; restore under another name, with --to"
+            ));
         }
         named_keys::restore_for_files(self.source, (from, folder), keys, self.target, &before)
             .await?;

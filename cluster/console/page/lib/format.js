@@ -2,7 +2,6 @@
 
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
-const MOMENT = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 
 /** Each is 1,024 times the one before. */
@@ -37,8 +36,16 @@ export function duration(seconds) {
   return `${part(86400, Infinity)} d ${part(3600, 24)} h`;
 }
 
-/** @param {number} ms Since 1970. */
-export const moment = (ms) => MOMENT.format(ms);
+/**
+ * A time in the browser's zone, in the form that `onefold` prints and reads.
+ * @param {number} ms Since 1970.
+ */
+export function moment(ms) {
+  const offsetMs = -new Date(ms).getTimezoneOffset() * 60_000;
+  const local = new Date(ms + offsetMs).toISOString().slice(0, 19).replace("T", " ");
+  if (offsetMs === 0) return `${local} UTC`;
+  return `${local} ${offsetMs < 0 ? "-" : "+"}${new Date(Math.abs(offsetMs)).toISOString().slice(11, 16)}`;
+}
 
 /** @param {number} ms Since 1970. */
 export const clock = (ms) => CLOCK.format(ms);

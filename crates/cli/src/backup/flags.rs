@@ -137,13 +137,19 @@ pub fn path(text: &str) -> Result<(String, String), &'static str> {
 
 /// Reads a time with its offset, or one in UTC as tables show them.
 pub fn moment(text: &str) -> Result<Timestamp, &'static str> {
-    let text = text.strip_suffix(" UTC").unwrap_or(text);
+    let text = text.strip_suffix(" UTC").unwrap_or(text).replace(" +", "+").replace(" -", "-");
     let in_utc = || jiff::tz::Offset::UTC.to_timestamp(text.parse().ok()?).ok();
     let moment = text.parse::<jiff::Timestamp>().ok().or_else(in_utc);
     moment
         .and_then(|moment| u64::try_from(moment.as_millisecond()).ok())
         .map(Timestamp)
         .ok_or("write a time like '2026-12-25 18:30:00' (UTC) or 2026-12-25T19:30:00+01:00")
+}
+
+/// The latest time that is printed as this one. Lists leave out the fraction of a second at which a backup was taken.
+pub fn end_of_second(moment: Timestamp) -> Timestamp {
+    let has_fraction = !moment.get().is_multiple_of(1000);
+    if has_fraction { moment } else { Timestamp(moment.get() + 999) }
 }
 
 #[cfg(test)]
@@ -157,6 +163,7 @@ mod tests {
             "1970-01-02 00:00:01 UTC",
             "1970-01-02T00:00:01Z",
             "1970-01-02T01:00:01+01:00",
+            "1970-01-01 23:00:01 -01:00",
         ] {
             assert_eq!(moment(text), Ok(Timestamp(86_401_000)), "{text}");
         }

@@ -12,7 +12,7 @@ use onefold_image::{Blob, Manifest, Part, Source, is_within};
 use onefold_types::Timestamp;
 use serde::Serialize;
 
-use super::flags::{TargetArgs, moment, path};
+use super::flags::{TargetArgs, end_of_second, moment, path};
 use super::run_with_progress;
 use crate::output::{Format, bytes, plain, print_rows, time};
 use crate::terminal::escaped;
@@ -61,7 +61,8 @@ struct FileRow {
 /// Runs the verb.
 pub async fn run(arguments: LsArgs, format: Format) -> anyhow::Result<()> {
     let LsArgs { target, path, backup, at, recursive, versions } = arguments;
-    let choice = backup.map(Choice::Named).or(at.map(Choice::Before)).unwrap_or(Choice::Newest);
+    let by_time = at.map(end_of_second).map(Choice::Before);
+    let choice = backup.map(Choice::Named).or(by_time).unwrap_or(Choice::Newest);
     let place = target.place()?;
     let repository = place.open().await?;
     let work = async {

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::{ArgGroup, Args};
 use onefold_backup::{BackupName, Choice, Meter};
-use onefold_image::{At, LoadOptions, Loaded, Selection};
+use onefold_image::{At, LoadOptions, Loaded, Manifest, Selection};
 use onefold_kv::AuthQuery;
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
-use super::flags::{RateArgs, TargetArgs, moment, path};
+use super::flags::{RateArgs, TargetArgs, end_of_second, moment, path};
 use super::{cluster, list_missing, run_with_progress};
 use crate::Global;
 use crate::kv::etcd::import::Revisions;
+use crate::near_name::suggestion;
 use crate::output::{bytes, counted, print_outcome, time};
 
 /// What is restored.
@@ -79,7 +80,7 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
         }
         (Some(name), ..) => Choice::Named(name),
         (None, None, _) => Choice::Newest,
-        (None, Some(moment), None) => Choice::Before(moment),
+        (None, Some(moment), None) => Choice::Before(end_of_second(moment)),
         (None, Some(moment), Some(_)) => Choice::Including(moment),
     };
     let place = target.place()?;
@@ -90,7 +91,7 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
         let (backup, taken) = (stored.backup().name, stored.backup().image.taken);
         let selection = match (keyspace, path) {
             (Some(name), _) => {
-                let moment = at.filter(|moment| *moment < taken).map(At::Moment);
+                let moment = at.filter(|moment| end_of_second(*moment) < taken).map(At::Moment);
                 let at = revision.map(|revision| At::Revision(Revision(revision))).or(moment);
                 Selection::Keyspace { name, to, at }
             }
@@ -105,8 +106,12 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
                 Selection::Everything
             }
         };
+        let near_name = near_name(&selection, &stored.backup().image);
         let options = LoadOptions { selection, bump_revision: revisions.bump() };
-        let loaded = onefold_image::load(&cluster, &stored, &options).await?;
+        let loaded = match onefold_image::load(&cluster, &stored, &options).await {
+            Err(error) if !near_name.is_empty() => bail!("{error}{near_name}"),
+            loaded => loaded?,
+        };
         anyhow::Ok(Report { backup, taken, loaded })
     };
     let report = run_with_progress(&repository, Some(("restoring", &meter)), work).await;
@@ -126,6 +131,19 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
          with --backup and --path or --keyspace"
     );
     Ok(())
+}
+
+/// A suggestion for a keyspace or bucket that the backup does not have.
+fn near_name(selection: &Selection, image: &Manifest) -> String {
+    match selection {
+        Selection::Keyspace { name, .. } if image.keyspace(name).is_none() => {
+            suggestion(name, image.keyspaces.iter().map(|it| &it.name))
+        }
+        Selection::Files { bucket, .. } if image.bucket(bucket).is_none() => {
+            suggestion(bucket, image.buckets.iter().map(|it| &it.name))
+        }
+        _ => String::new(),
+    }
 }
 
 /// Only the cluster that a keyspace was in knows what became of its etcd users after the backup.
