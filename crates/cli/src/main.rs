@@ -17,6 +17,7 @@ mod access_keys;
 mod accounts;
 mod backup;
 mod bench;
+mod consequences;
 mod console;
 mod context;
 mod contexts;
@@ -201,7 +202,7 @@ fn main() -> ExitCode {
     {
         return fail(&anyhow::anyhow!(conflict), usage::EXIT_CODE);
     }
-    if let Err(error) = question::confirm(&cli.command, &cli.global) {
+    if let Err(error) = consequences::confirm(&cli.command, &cli.global) {
         return fail(&error, 1);
     }
     onefold_mapreduce::install_module_engine(&onefold_machine::JobEngine);
@@ -273,7 +274,9 @@ fn parse(mut arguments: Vec<std::ffi::OsString>) -> anyhow::Result<Cli> {
     let matches = match command.try_get_matches_from_mut(&arguments) {
         Ok(matches) => matches,
         Err(error) => {
-            return Err(file.explain(&error).unwrap_or_else(|| exit_with(&error, &arguments)));
+            let explained = file.explain(&error);
+            let explained = explained.or_else(|| settings::explain_variable(&error, &arguments));
+            return Err(explained.unwrap_or_else(|| exit_with(&verbs::with_tip(error), &arguments)));
         }
     };
     for warning in duration::warnings(&command, &matches) {

@@ -33,7 +33,14 @@ pub async fn suggest(client: &Client, error: anyhow::Error) -> anyhow::Error {
         return error;
     };
     let suggestion = suggestion(typed, known);
-    if suggestion.is_empty() { error } else { anyhow!("{line}{suggestion}") }
+    if !suggestion.is_empty() {
+        return anyhow!("{line}{suggestion}");
+    }
+    // S3 clients get the same words, which therefore name no command.
+    if kind == "bucket" && line.ends_with("create it first") {
+        return anyhow!("{line} with `onefold fs mkdir`, or see `onefold fs ls /`");
+    }
+    error
 }
 
 /// The kind and the name in `there is no KIND "NAME"`. Nodes send most of these errors as text.

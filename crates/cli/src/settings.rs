@@ -180,21 +180,47 @@ impl FileSettings {
 
     /// Says where a value comes from that clap refuses, if it is one of the file's.
     pub fn explain(&self, error: &clap::Error) -> Option<anyhow::Error> {
-        let text = |kind| match error.get(kind) {
-            Some(ContextValue::String(text)) => Some(text.as_str()),
-            _ => None,
-        };
-        let (flag, value) = (text(ContextKind::InvalidArg)?, text(ContextKind::InvalidValue)?);
-        // Clap shows it with what it takes: `--limit <LIMIT>`, `--limit[=<LIMIT>]`.
-        let flag = flag.split([' ', '=', '[']).next()?;
+        let Refused { flag, value, message } = Refused::of(error)?;
         let is_meant = |setting: &&Setting| {
             setting.typed == flag && setting.values.iter().any(|one| one == value)
         };
         let setting = self.settings.iter().find(is_meant)?;
-        let message = error.to_string();
-        let message = message.lines().next()?.trim_start_matches("error: ").to_owned();
         Some(anyhow::anyhow!("{}:{}: {message}", self.name, setting.line))
     }
+}
+
+/// A flag's value that clap refuses.
+struct Refused<'a> {
+    flag: &'a str,
+    value: &'a str,
+    message: String,
+}
+
+impl<'a> Refused<'a> {
+    fn of(error: &'a clap::Error) -> Option<Self> {
+        let text = |kind| match error.get(kind) {
+            Some(ContextValue::String(text)) => Some(text.as_str()),
+            _ => None,
+        };
+        // Clap shows it with what it takes: `--limit <LIMIT>`, `--limit[=<LIMIT>]`.
+        let flag = text(ContextKind::InvalidArg)?.split([' ', '=', '[']).next()?;
+        let value = text(ContextKind::InvalidValue)?;
+        let message = error.to_string().lines().next()?.trim_start_matches("error: ").to_owned();
+        Some(Self { flag, value, message })
+    }
+}
+
+/// Names the variable that has a value which clap refuses, unless the flag was typed.
+pub fn explain_variable(error: &clap::Error, arguments: &[OsString]) -> Option<anyhow::Error> {
+    let Refused { flag, value, message } = Refused::of(error)?;
+    if arguments.iter().any(|word| word.as_encoded_bytes().starts_with(flag.as_bytes())) {
+        return None;
+    }
+    let ending = variable("", flag.strip_prefix("--")?);
+    let holders = std::env::vars_os().filter(|(_, held)| held == value);
+    let mut names = holders.filter_map(|(name, _)| name.into_string().ok());
+    let name = names.find(|name| name.starts_with("ONEFOLD_") && name.ends_with(&ending))?;
+    Some(anyhow::anyhow!("{name}: {message}"))
 }
 
 fn set(command: Command, path: &[String], setting: &Setting) -> Command {

@@ -1,6 +1,7 @@
 //! One verb for each of create, list, show and remove. Help shows that one, and its synonyms work too.
 
 use clap::Command;
+use clap::error::{ContextKind, ContextValue};
 
 /// Words that people try for each other. A command with one of these names answers to the others in its row.
 const SYNONYMS: [&[&str]; 3] =
@@ -24,6 +25,30 @@ const FORMER_NAMES: [(&str, &str); 15] = [
     ("onefold service show", "status"),
     ("onefold s3 webhook create", "add"),
 ];
+
+/// Commands that people look for and do not find, with what does that.
+const TIPS: [(&[&str], &str); 2] = [
+    (
+        &["bucket", "buckets", "mb", "rb"],
+        "buckets are the top folders of `onefold fs`: `fs mkdir /NAME`, `fs ls /` and `fs rm -r /NAME`",
+    ),
+    (
+        &["logout"],
+        "delete ~/.config/onefold/login.pem; `onefold user revoke-login` ends a login for all its copies",
+    ),
+];
+
+/// Adds a tip to clap's error about an unknown command, in place of the commands that are only spelled alike.
+pub fn with_tip(mut error: clap::Error) -> clap::Error {
+    let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
+        return error;
+    };
+    if let Some((_, tip)) = TIPS.iter().find(|(words, _)| words.contains(&typed.as_str())) {
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*tip).into()]));
+    }
+    error
+}
 
 /// The name that a command, such as `onefold user create`, was released under, if that was another one.
 pub fn former_name(path: &str) -> Option<&'static str> {

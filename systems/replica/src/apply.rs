@@ -17,12 +17,11 @@ use onefold_raft::{Entry, SnapshotMark};
 use onefold_replica_core::consensus::Report;
 use onefold_types::GroupId;
 
-use crate::shared::cell::GroupCell;
+use crate::shared::cell::{GroupCell, time_of_last_command};
 use crate::shared::queue::{Queue, Taker};
 use crate::shared::work::{Waiter, Work};
 use crate::shared::{Shared, lock};
 use crate::state::{Applied, Checkpoint, GroupState};
-use crate::stored::time_of_last_command;
 use crate::{HostError, ProposeError};
 
 /// How long entries are gathered on which nobody waits.

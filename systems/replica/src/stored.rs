@@ -12,8 +12,9 @@ use onefold_raft::{Config, Entry, HardState, Membership, Payload, Persist, Persi
 use onefold_table::{SpaceView, Table};
 use onefold_types::{LogIndex, NodeId, Term, Timestamp};
 
+use crate::shared::cell::time_of_last_command;
 use crate::start::open_state;
-use crate::state::{GroupState, time_of_command};
+use crate::state::GroupState;
 use crate::{GroupSpec, History, HostError, LogSummary, persist};
 
 /// Bytes that one round of a replay writes to the table.
@@ -136,16 +137,6 @@ impl StoredReplica {
         }
         Ok(self.state.view())
     }
-}
-
-/// When the last command among these entries was proposed.
-pub(crate) fn time_of_last_command<'a>(
-    entries: impl DoubleEndedIterator<Item = &'a Entry>,
-) -> Option<Timestamp> {
-    entries.rev().find_map(|entry| match &entry.payload {
-        Payload::Command(sealed) => time_of_command(sealed),
-        Payload::Empty | Payload::Membership(_) => None,
-    })
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl ClusterReport {
 
 /// The first of some groups by name, and how many more: a node is in hundreds.
 fn named(cluster: &ClusterReport, groups: &[GroupId]) -> Option<String> {
-    let first = cluster.title_of(*groups.first()?);
+    let first = cluster.shown_name(*groups.first()?);
     Some(match groups.len() - 1 {
         0 => first,
         1 => format!("{first} and one more group"),

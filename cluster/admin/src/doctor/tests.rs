@@ -169,7 +169,10 @@ fn restores_of_parts_are_named_unless_the_whole_cluster_is_closed() {
     let mut facts = healthy(3);
     examined(&mut facts, 1).health.keyspaces_closed.push(GroupId::KV);
     facts.buckets_being_restored.push("half".to_owned());
-    finds(&facts, &[(Warning, "kv takes no writes"), (Warning, "a restore of bucket half")]);
+    finds(
+        &facts,
+        &[(Warning, "keyspace default takes no writes"), (Warning, "a restore of bucket half")],
+    );
     facts.refusal = Some("closed".to_owned());
     finds(&facts, &[(Failure, "closed")]);
 }
@@ -452,7 +455,7 @@ fn most_nodes_of_a_large_cluster_lack_its_own_groups_and_are_healthy() {
     facts.status.nodes[..5].iter_mut().for_each(|report| report.status = None);
     let mut found = judge_status(&facts.status);
     found.retain(|finding| finding.check == Check::Leaders);
-    let names: Vec<_> = found.iter().flat_map(|it| it.problem.split(' ').next()).collect();
-    assert_eq!(names, ["system", "kv", "files", "team"]);
+    let names: Vec<_> = found.iter().flat_map(|it| it.problem.split(" has").next()).collect();
+    assert_eq!(names, ["group system", "keyspace default", "group files", "keyspace team"]);
     assert!(nodes((1..=100).map(NodeId)).ends_with("11, 12 and 88 more"));
 }

@@ -103,7 +103,7 @@ pub(super) async fn place(member: &Membership, places: Vec<Place>, world: &World
     for Place { group, members, reason } in &places {
         let name = match group.is_in_catalog() {
             true => member.catalog.get().shown_name(*group),
-            false => "system, kv and files".to_owned(),
+            false => "system, default and files".to_owned(),
         };
         tracing::info!("{name} shall be on the nodes {}: {reason}", list(members));
     }

@@ -4,7 +4,7 @@ mod keyspaces;
 mod nodes;
 mod placement;
 mod revival;
-mod status;
+pub(crate) mod status;
 mod zones;
 
 pub use keyspaces::{

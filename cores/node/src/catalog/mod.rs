@@ -24,7 +24,8 @@ use alloc::string::String;
 use onefold_types::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{KeyspaceLimits, KeyspaceState, group_name};
+pub use crate::api::status::DEFAULT_NAME;
+use crate::api::{KeyspaceLimits, KeyspaceState, group_name, shown_name};
 use crate::records::{self, Records};
 
 pub use change::Refused;
@@ -60,9 +61,6 @@ pub fn service_log_shards(nodes: usize) -> u16 {
 pub fn replicas(name: &str) -> usize {
     if crate::grants::is_reserved(name) { SERVICE_LOG_REPLICAS } else { REPLICAS }
 }
-
-/// What the cluster's own first keyspace is called.
-pub const DEFAULT_NAME: &str = "default";
 
 /// Names of the cluster's own groups, which would be confused with a keyspace's.
 const RESERVED_NAMES: [&str; 4] = [DEFAULT_NAME, "system", "kv", "files"];
@@ -123,7 +121,7 @@ impl Catalog {
 
     /// What a group is called in text for people.
     pub fn shown_name(&self, group: GroupId) -> String {
-        crate::api::shown_name(&self.name_of(group)).into()
+        shown_name(&self.name_of(group)).into()
     }
 
     /// The keyspaces that users see.

@@ -133,7 +133,7 @@ impl Controller {
             steps,
             keyspaces: self.keyspaces.plan(catalog, world),
             places,
-            events: self.history.observe(world, &absent, observed, &name),
+            events: self.history.observe(world, &absent, observed, &|it| catalog.shown_name(it)),
             status: self.status(world, now, absent, &name),
         }
     }

@@ -11,6 +11,7 @@ use clap::{Args, Subcommand};
 use onefold_admin::{NewAccountKey, NewS3Key, S3Key};
 use onefold_client::Client;
 
+use crate::near_name::suggestion;
 use crate::output::{Format, print_outcome};
 use crate::security::users::read_policy;
 use crate::{Global, question};
@@ -151,9 +152,7 @@ async fn create(arguments: CreateArgs, client: &Client, global: &Global) -> anyh
         eprintln!("the key existed, and its former secret no longer works");
     }
     for name in bucket.iter().filter(|name| !name.contains(['*', '?'])) {
-        if let Err(error) = onefold_files::validate_bucket_name(name) {
-            eprintln!("warning: the key opens nothing by --bucket {name:?}: {error}");
-        }
+        warn_of_mistyped_bucket(client, name).await;
     }
     match former {
         Some(policy) if key.policy.as_ref() != Some(&policy) => {
@@ -171,6 +170,18 @@ async fn create(arguments: CreateArgs, client: &Client, global: &Global) -> anyh
         named.context("the key works, but has no name; run `onefold s3 key rename`")?;
     }
     Ok(())
+}
+
+/// A key may be made before its bucket, so only an impossible name or a near one is worth a warning.
+async fn warn_of_mistyped_bucket(client: &Client, name: &str) {
+    if let Err(error) = onefold_files::validate_bucket_name(name) {
+        return eprintln!("warning: the key opens nothing by --bucket {name:?}: {error}");
+    }
+    let buckets = client.files().list_buckets().await.unwrap_or_default();
+    let near = suggestion(name, buckets.iter().map(|bucket| &bucket.name));
+    if !near.is_empty() && buckets.iter().all(|bucket| bucket.name != name) {
+        eprintln!("warning: there is no bucket {name:?} yet{near}");
+    }
 }
 
 fn print_key(key: &S3Key, format: Format) -> anyhow::Result<()> {

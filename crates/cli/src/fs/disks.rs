@@ -88,8 +88,8 @@ pub(super) async fn df(client: &Client, files: &Files, format: Format) -> anyhow
             match server.alive {
                 true if diskless.contains(&server.node) => "no disk",
                 true if server.is_full => "full",
-                true => "alive",
-                false => "dead",
+                true => "ready",
+                false => "no answer",
             }
             .to_owned(),
             bytes(server.used_bytes),

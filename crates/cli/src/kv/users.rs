@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::Span;
 use super::text::Text;
+use crate::near_name::suggestion;
 use crate::output::{Format, print_json, print_rows};
 
 /// What can be done with users.
@@ -151,6 +152,22 @@ async fn print_names(
     print_rows(format, &[head], &names, |name| vec![name.name.clone()])
 }
 
+/// Fails with a near name if the list of all lacks this one. Somebody who may not see that list may still ask for it.
+async fn ensure_known(
+    auth: &dyn Auth,
+    all: AuthQuery,
+    kind: &str,
+    name: &str,
+) -> anyhow::Result<()> {
+    let Ok(known) = auth.ask(all).await else { return Ok(()) };
+    ensure!(
+        known.names.iter().any(|known| known == name),
+        "there is no such {kind} as {name:?}; `onefold kv {kind} list` shows them{}",
+        suggestion(name, &known.names)
+    );
+    Ok(())
+}
+
 /// Runs a verb about users.
 pub async fn run_user(command: UserCommand, auth: &dyn Auth, format: Format) -> anyhow::Result<()> {
     let change = match command {
@@ -158,6 +175,7 @@ pub async fn run_user(command: UserCommand, auth: &dyn Auth, format: Format) -> 
             return print_names(auth, AuthQuery::Users, "user", format).await;
         }
         UserCommand::Show { name } | UserCommand::List { name: Some(name) } => {
+            ensure_known(auth, AuthQuery::Users, "user", &name).await?;
             return print_names(auth, AuthQuery::User(name), "role", format).await;
         }
         UserCommand::Create { name, no_password } => {
@@ -208,6 +226,7 @@ pub async fn run_role(command: RoleCommand, auth: &dyn Auth, format: Format) -> 
             return print_names(auth, AuthQuery::Roles, "role", format).await;
         }
         RoleCommand::Show { name } | RoleCommand::List { name: Some(name) } => {
+            ensure_known(auth, AuthQuery::Roles, "role", &name).await?;
             let answer = auth.ask(AuthQuery::Role(name)).await?;
             let granted: Vec<Granted> = answer.permissions.into_iter().map(Into::into).collect();
             return print_rows(format, &["permission", "keys"], &granted, |granted| {

@@ -3,7 +3,7 @@
 use clap::{Command, FromArgMatches};
 
 use super::Verb;
-use crate::{Cli, command_line, help, question};
+use crate::{Cli, command_line, consequences, help};
 
 /// The lines of a terminal that `-h` may fill, at 100 columns.
 const SCREEN_LINES: usize = 40;
@@ -103,7 +103,7 @@ fn whatever_removes_asks_and_nothing_that_lists_or_shows() {
             _ => continue,
         };
         let cli = parse(&mut root, help::examples::of(&command, &path)[0]);
-        assert_eq!(question::consequence(&cli.command).is_some(), should_ask, "{path}");
+        assert_eq!(consequences::consequence(&cli.command).is_some(), should_ask, "{path}");
     }
 }
 

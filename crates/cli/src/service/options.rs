@@ -117,7 +117,7 @@ pub struct ChangeArgs {
 pub struct RelaunchArgs {
     /// Go ahead although a WASI program loses its memory and its connections. Its scratch files stay.
     #[arg(long)]
-    lose_memory: bool,
+    pub lose_memory: bool,
     #[command(flatten)]
     launch: LaunchArgs,
     /// Remove a variable or a secret.

@@ -52,6 +52,7 @@ fn what_destroys_asks_on_a_terminal_and_nowhere_else() {
         fails answer n 's3 key create --access-key app --objects-only'; grep 'replaces the secret' said
         onefold s3 key show app | grep 'may do *read in photos$'
         answer n 's3 key create --access-key other'
+        fails answer n 'service restart notes --lose-memory'; grep 'in its memory' said
 
         onefold kv keyspace create one; onefold kv keyspace create two
         fails onefold kv keyspace remove one
@@ -144,6 +145,32 @@ fn errors_name_the_flag_or_the_name_that_helps() {
     site.until(&format!("{onefold} node list | grep 'system default files billing'"));
     site.must(&format!("exits 2 2 {onefold} node maintenance 1 --for 8d"));
     site.must("exits 2 2 onefold status --endpoint http://$PEER1");
+    site.refuses(&format!("{onefold} fs ls /videos"), "`onefold fs mkdir`");
+    site.refuses("onefold bucket list", "`fs ls /`");
+    site.refuses("ONEFOLD_KV_GET_LIMIT=x onefold kv get k", "ONEFOLD_KV_GET_LIMIT: invalid value");
+    site.must(&format!(
+        "{onefold} kv role create reader; {onefold} backup create saved
+         {onefold} s3 key create --bucket phtoos 2>&1 | grep 'did you mean'"
+    ));
+    site.refuses(&format!("{onefold} kv role show raeder"), r#"did you mean "reader"?"#);
+    site.refuses(&format!("{onefold} backup restore saved --path /photos"), "--to");
+    site.refuses(&format!("{onefold} backup restore saved --path /fotos"), r#"mean "photos"?"#);
+}
+
+#[test]
+fn the_time_that_a_backup_is_listed_with_chooses_it() {
+    with_plaintext_node().must(
+        r#"export ONEFOLD_ENDPOINT=$PEER1
+        onefold fs mkdir /shop
+        for day in old new; do
+            echo $day | onefold fs put - /shop/file; onefold kv put key $day; onefold backup create saved; sleep 1
+        done
+        listed=$(onefold backup list saved | awk 'END { print $2, $3 }')
+        onefold backup restore saved --at "$listed" --path /shop --to then
+        onefold fs cat /then/file | grep new
+        onefold backup restore saved --at "$listed" --keyspace default --to then
+        onefold kv get key --keyspace then | grep new"#,
+    );
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn boto3_with_policies_forms_and_web_pages() {
             ["s3", "key", "create", "--access-key", "reader", "--secret-key", "reader-secret"];
         cluster.must(&[&key[..], &["--read-only", "--bucket", "rules"]].concat());
         let listed = cluster.must(&["s3", "key", "list"]);
-        assert!(listed.contains("what its policy says"), "{listed}");
+        assert!(listed.contains("read in rules"), "{listed}");
         let refused = cluster.run(&["s3", "key", "create", "--policy", "Cargo.toml"]);
         let error = String::from_utf8_lossy(&refused.stderr).into_owned();
         assert!(!refused.status.success() && error.contains("the policy is malformed"), "{error}");

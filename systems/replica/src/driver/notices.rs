@@ -98,6 +98,9 @@ impl Notices {
 
 /// What a group is called in the log. A node starts its keyspaces before it can read their names.
 fn name_of(shared: &Shared, group: GroupId) -> String {
+    if group == GroupId::KV {
+        return "the keyspace default".to_owned();
+    }
     if !group.is_keyspace() {
         return format!("the group {group}");
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
-use onefold_raft::{Membership, RoleChange};
+use onefold_raft::{Entry, Membership, Payload, RoleChange};
 use onefold_replica_core::Published;
 use onefold_table::SpaceView;
 use onefold_types::{ClusterTime, GroupId, LogIndex, NodeId, Timestamp};
@@ -17,7 +17,7 @@ use super::queue::Queue;
 use super::work::Work;
 use super::{Shared, lock};
 use crate::replicated_time::{Reading, ReplicatedTime};
-use crate::state::{Generations, GroupState, seal_command};
+use crate::state::{Generations, GroupState, seal_command, time_of_command};
 use crate::{
     GroupMetrics, GroupStatus, Leadership, MemberProgress, ProposeError, Role, SessionTag, clock,
 };
@@ -362,4 +362,14 @@ const fn role_from(number: u8) -> Role {
         3 => Role::Leader,
         _ => Role::Follower,
     }
+}
+
+/// When the last command among these entries was proposed.
+pub(crate) fn time_of_last_command<'a>(
+    entries: impl DoubleEndedIterator<Item = &'a Entry>,
+) -> Option<Timestamp> {
+    entries.rev().find_map(|entry| match &entry.payload {
+        Payload::Command(sealed) => time_of_command(sealed),
+        Payload::Empty | Payload::Membership(_) => None,
+    })
 }
