@@ -35,7 +35,9 @@ gzip -9n "$share"/man/man1/*.1
 install -D --mode 755 --target-directory "$tree/DEBIAN" packaging/debian/*
 # The tool insists on a source package's control file. For a static program it prints nothing.
 install -D /dev/null "$work/debian/control"
-libraries=$(cd "$work" && dpkg-shlibdeps -O "$tree/usr/bin/onefold" | sed -n 's/^shlibs:Depends=\(.*\)/\1, /p')
+# Debian's libraries come first: a compiler that was installed by hand brings a libgcc of no package.
+own_libraries=/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH)
+libraries=$(cd "$work" && dpkg-shlibdeps -O -l"$own_libraries" "$tree/usr/bin/onefold" | sed -n 's/^shlibs:Depends=\(.*\)/\1, /p')
 version=$("$program" --version | cut -d ' ' -f 2)-1
 architecture=$(dpkg --print-architecture)
 size_kib=$(du --summarize --apparent-size --block-size 1K "$tree" | cut -f 1)
