@@ -51,7 +51,8 @@ async function shell(site, commands) {
   const settings = join(site.folder, "no-settings");
   const env = { ...site.env, HOME: homedir(), AWS_CONFIG_FILE: settings, AWS_SHARED_CREDENTIALS_FILE: settings };
   const own = { RCLONE_CONFIG: join(site.folder, "rclone.conf"), AWS_EC2_METADATA_DISABLED: "true" };
-  return (await promisify(execFile)("bash", ["-ec", commands], { cwd: site.folder, env: { ...env, ...own } })).stdout;
+  return (await promisify(execFile)("bash", ["--norc", "-ec", commands], { cwd: site.folder, env: { ...env, ...own } }))
+    .stdout;
 }
 
 for (const [kind, { flags, before = "", files = "", clients = Object.keys(CLIENTS) }] of Object.entries(KINDS)) {
