@@ -9,7 +9,7 @@ use onefold_types::{GroupId, LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 /// What the cluster's own first keyspace is called.
-pub const DEFAULT_NAME: &str = "default";
+pub(crate) const DEFAULT_KEYSPACE: &str = "default";
 
 /// The part that a node plays in a Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,5 +120,5 @@ pub fn group_name(group: GroupId) -> String {
 /// What text for people calls the group that has this name in JSON, metrics and logs. The two differ only for the
 /// default keyspace, whose group is `kv` there. No keyspace can take that name.
 pub fn shown_name(name: &str) -> &str {
-    if name == "kv" { DEFAULT_NAME } else { name }
+    if name == "kv" { DEFAULT_KEYSPACE } else { name }
 }

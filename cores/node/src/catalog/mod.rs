@@ -24,7 +24,6 @@ use alloc::string::String;
 use onefold_types::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-pub use crate::api::status::DEFAULT_NAME;
 use crate::api::{KeyspaceLimits, KeyspaceState, group_name, shown_name};
 use crate::records::{self, Records};
 
@@ -61,6 +60,9 @@ pub fn service_log_shards(nodes: usize) -> u16 {
 pub fn replicas(name: &str) -> usize {
     if crate::grants::is_reserved(name) { SERVICE_LOG_REPLICAS } else { REPLICAS }
 }
+
+/// What the cluster's own first keyspace is called.
+pub const DEFAULT_NAME: &str = crate::api::status::DEFAULT_KEYSPACE;
 
 /// Names of the cluster's own groups, which would be confused with a keyspace's.
 const RESERVED_NAMES: [&str; 4] = [DEFAULT_NAME, "system", "kv", "files"];
