@@ -4,7 +4,7 @@
 #   bench/run.sh [NAME]...   by default all; NAME is that of a file in results/, without its ending
 #
 # It needs root, Go, and on the path: minio, weed, kube-apiserver and rclone. It installs the other peers.
-# It takes about an hour for each round, and 60 GB of disk. BENCH_ROUNDS sets the rounds, by default 3.
+# It takes one to two hours for each round, and 60 GB of disk. BENCH_ROUNDS sets the rounds, by default 3.
 # It refuses to measure while other programs are at work;
 # with BENCH_BUSY=mark it measures and says so in the result, which the page then refuses. Further settings: common/record.sh.
 set -euo pipefail
@@ -28,7 +28,7 @@ for_each() {
   $1 s3-small s3 small "$turns --clients 16 --objects 2000 --actions put,get,delete"
   $1 s3-packed s3 small "$turns --clients 16 --objects 100 --actions put --storage packed"
   $1 s3-listing s3 listing "$turns --keys 5000"
-  # With TLS, SeaweedFS 4.18 fails the puts of these two.
+  # With TLS, SeaweedFS 4.18 has failed the puts of these two.
   BENCH_SEAWEEDFS="" BENCH_SEAWEEDFS_VERSION=none $1 s3-medium s3 small \
     "$turns --storage 2+1 --clients 16 --objects 2000 --actions put,get --bytes 131072"
   BENCH_SEAWEEDFS="" BENCH_SEAWEEDFS_VERSION=none $1 s3-large s3 large \
