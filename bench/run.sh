@@ -51,7 +51,7 @@ for_each() {
   $1 scale-separate scale separate "$moderate"
   $1 scale-notifications scale notifications "--puts 2000"
   $1 scale-increments scale increments "--snapshots --names 100000,1000000 --base-port 25000"
-  $1 scale-names scale names "--millions 1 10 100 --requests 40000"
+  $1 scale-names scale names "--millions 1 10 --requests 40000"
 }
 
 fail() { echo "bench/run.sh: $1" >&2; exit 2; }
