@@ -28,7 +28,7 @@ use onefold_admin::{GetAccountUsage, SetAccountLimits};
 use onefold_files::LocalFiles;
 use onefold_membership::Membership;
 use onefold_metrics::Scope;
-use onefold_part::{Part, Workers};
+use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_records::WatchedCopy;
 use onefold_s3::{AccessKeys, AccountMeters};
 use onefold_transport::{RemoteCode, RemoteError, Router};
@@ -83,6 +83,12 @@ impl Part for Accounts {
         quotas::register(&self, router);
         rates::register(&self, router);
         usage::register(&self, router);
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            SetAccountLimits((account, changes)) => (!changes.is_empty()).then_some((account, changes))?,
+        }
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
-use onefold_admin::KeyringStatus;
+use onefold_admin::{
+    CreateNamedKey, DisableNamedKey, EnableNamedKey, KeyringStatus, RemoveNamedKey, RotateNamedKey,
+};
 use onefold_admin::{MemberReport, ReportParts};
 use onefold_cipher::Key;
 use onefold_files::encryption::{DEFAULT_KEY, KeyError, Keyring};
 use onefold_membership::Membership;
 use onefold_metrics::Scope;
-use onefold_part::{Part, Workers};
+use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_records::WatchedCopy;
 use onefold_transport::Router;
 use onefold_worker::{Priority, Worker};
@@ -186,6 +188,16 @@ impl NodeKeyring {
 impl Part for NodeKeyring {
     fn register(self: Arc<Self>, router: &mut Router) {
         self.answer_changes(router);
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            CreateNamedKey(new) => new.decode().ok()?,
+            RotateNamedKey(name) => name,
+            DisableNamedKey(name) => name,
+            EnableNamedKey(name) => name,
+            RemoveNamedKey(name) => name,
+        }
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use onefold_admin::doctor::{Check, Finding, Severity};
 use onefold_admin::{MemberReport, ReportParts, ZoneLink, ZoneReport};
 use onefold_metrics::Scope;
 use onefold_node_core::distance::DistanceMeter;
@@ -169,6 +170,18 @@ impl Part for Distances {
 
     fn report(&self, wanted: ReportParts, report: &mut MemberReport) {
         report.zone = wanted.status.then(|| self.own_report());
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        let relays = self.member.peers.relays();
+        if relays.is_empty() {
+            return Vec::new();
+        }
+        let relayed = relays.iter().map(|(to, relay)| format!("node {to} through node {relay}"));
+        let relayed = Vec::from_iter(relayed).join(", ");
+        let problem = format!("node {} has a broken link, and reaches {relayed}", self.member.id);
+        let remedy = "check the network and the firewalls between them";
+        vec![Finding::new(Severity::Warning, Check::Ports, problem, remedy)]
     }
 }
 

@@ -244,6 +244,8 @@ impl Reporter {
         report.node = self.local.member.id;
         if parts.health {
             report.authority_expiry_s = self.access.security.ports.authority_expiry();
+            let findings = self.parts.iter().flat_map(|part| part.findings());
+            report.findings = findings.map(Into::into).collect();
         }
         if parts.status {
             report.status = Some(self.local.status(parts.scope()));

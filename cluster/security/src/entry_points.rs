@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use onefold_part::{Part, Workers};
-use onefold_transport::Router;
+use onefold_part::{AuditRules, Part, Workers};
+use onefold_transport::{Interceptor, Router};
 
 use crate::{AccessControl, access_keys, audit, authentication, console, explain, logins, rpc};
 use crate::{network, owners, propagation, providers, sign_in, tokens, user_removal, users};
@@ -14,6 +14,11 @@ impl AccessControl {
         Arc::new(authentication::S3Authenticator(self.clone()))
     }
 
+    /// Authorizes every call of the peer port, and audits it by the rules of the other parts and by its own.
+    pub fn for_peer_port(self: &Arc<Self>, audit_rules: AuditRules) -> Arc<dyn Interceptor> {
+        Arc::new(rpc::Authorizing::new(self, audit_rules))
+    }
+
     /// Looks up sessions and their users for the console.
     pub fn for_console(self: &Arc<Self>) -> Box<dyn onefold_console::Authenticator> {
         Box::new(console::ConsoleAuthenticator(self.clone()))
@@ -22,8 +27,6 @@ impl AccessControl {
 
 impl Part for AccessControl {
     fn register(self: Arc<Self>, router: &mut Router) {
-        // Every call of the router is authorized, also those of other parts.
-        router.set_interceptor(Arc::new(rpc::Authorizing::new(&self)));
         access_keys::register(&self, router);
         audit::register(&self, router);
         console::register(&self, router);

@@ -5,20 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use onefold_admin::{Deliveries, DeliveryStatus, EventSkip, SkipEvents};
-use onefold_admin::{MemberReport, ReportParts};
+use onefold_admin::{
+    AddWebhook, Deliveries, DeliveryStatus, EventSkip, MemberReport, RemoveWebhook, ReportParts,
+    SkipEvents,
+};
 use onefold_files::LocalFiles;
 use onefold_files::journal::{ReaderInfo, WEBHOOK_READER};
 use onefold_membership::Membership;
 use onefold_membership::fan_out::ask_each;
 use onefold_metrics::Scope;
 use onefold_notifications::GapCause;
-use onefold_part::{Part, Workers};
+use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_transport::{RemoteError, Router, methods};
 use onefold_types::tagged::Tagged;
 use onefold_types::{NodeId, Timestamp};
 use onefold_worker::{Priority, Worker, blocking};
 use parking_lot::Mutex;
+use serde_json::json;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -193,6 +196,14 @@ impl Part for Webhooks {
         router.answer_node(SkipHere, &self, async |webhooks, _, request| {
             Ok(webhooks.skip_here(&request.decode().map_err(invalid)?).await)
         });
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            AddWebhook((webhook, _)) => webhook.decode().map(|new| json!({ "name": new.name, "host": new.host(), "buckets": new.buckets })).ok()?,
+            RemoveWebhook(name) => name,
+            SkipEvents(skip) => skip.decode().ok()?,
+        }
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {

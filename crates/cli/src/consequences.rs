@@ -1,21 +1,17 @@
 //! Which commands destroy something, and what.
 
-use crate::access_keys::KeyCommand;
 use crate::backup::{BackupCommand, ScheduleCommand};
 use crate::context::ContextCommand;
 use crate::disk::DiskCommand;
 use crate::fs::FsCommand;
-use crate::kms::KmsCommand;
 use crate::node::NodeCommand;
 use crate::output::bytes;
 use crate::question::{confirm_by_name, confirm_in_cluster, confirm_locally};
-use crate::s3::S3Command;
 use crate::security::providers::ProviderCommand;
 use crate::security::users::{GroupCommand, UserCommand};
 use crate::service::ServiceCommand;
 use crate::standby::StandbyCommand;
 use crate::upgrade::UpgradeCommand;
-use crate::webhooks::WebhookCommand;
 use crate::{Command, Global};
 
 /// Fails unless the command may go on.
@@ -84,7 +80,7 @@ pub fn consequence(command: &Command) -> Option<String> {
             }
             _ => return None,
         },
-        Command::S3(command) => of_s3(command)?,
+        Command::S3(command) => command.consequence()?,
         _ => return None,
     })
 }
@@ -113,27 +109,6 @@ fn of_backup(command: &BackupCommand) -> Option<&'static str> {
         BackupCommand::Remove { .. } => "removes these backups permanently",
         BackupCommand::Discard => "removes the buckets whose restore is not finished",
         BackupCommand::Schedule(ScheduleCommand::Remove) => "ends the scheduled backups",
-        _ => return None,
-    })
-}
-
-fn of_s3(command: &S3Command) -> Option<String> {
-    Some(match command {
-        S3Command::Key(KeyCommand::Remove { access_key }) => {
-            format!("removes the access key {access_key}")
-        }
-        S3Command::Key(KeyCommand::Rotate { access_key, overlap }) if overlap.is_zero() => {
-            format!("ends the access key {access_key} at once")
-        }
-        S3Command::Kms(KmsCommand::Remove { name }) => {
-            format!("removes the key {name}, whose objects can never be read again")
-        }
-        S3Command::Webhook(WebhookCommand::Remove { name }) => {
-            format!("removes the webhook {name}")
-        }
-        S3Command::Webhook(WebhookCommand::Skip { name, bucket, .. }) => {
-            format!("gives up events of {bucket} that {name} has not got")
-        }
         _ => return None,
     })
 }

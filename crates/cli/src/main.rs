@@ -13,8 +13,6 @@ mod terminal;
 #[macro_use]
 mod usage;
 
-mod access_keys;
-mod accounts;
 mod backup;
 mod bench;
 mod consequences;
@@ -33,7 +31,6 @@ mod fs;
 mod global;
 mod hadoop;
 mod help;
-mod kms;
 mod kv;
 mod log_json;
 mod log_output;
@@ -66,7 +63,6 @@ mod upgrade;
 mod verbs;
 mod version;
 mod watchdog;
-mod webhooks;
 mod zone;
 
 use std::io::{IsTerminal, Write};

@@ -530,12 +530,16 @@ impl Client {
     }
 
     /// Asks one node after the other. Everything asked this way can be asked twice.
-    async fn ask<M: Method>(&self, request: &M::Request) -> Result<M::Response, ClientError> {
+    ///
+    /// It is public for the command line, whose features declare their own calls. It is no stable API.
+    #[doc(hidden)]
+    pub async fn ask<M: Method>(&self, request: &M::Request) -> Result<M::Response, ClientError> {
         self.ask_with::<M>(request, Bytes::new(), ADMIN_TIMEOUT).await
     }
 
     /// [`Self::ask`] for a response with tagged fields.
-    async fn ask_tagged<M, T>(&self, request: &M::Request) -> Result<T, ClientError>
+    #[doc(hidden)]
+    pub async fn ask_tagged<M, T>(&self, request: &M::Request) -> Result<T, ClientError>
     where
         M: Method<Response = Tagged<T>>,
         T: Record,

@@ -25,7 +25,7 @@ use onefold_monitoring::report::Reporter;
 use onefold_monitoring::slow::SlowWatch;
 use onefold_monitoring::space::Space;
 use onefold_monitoring::status::{self, ListenAddresses, LocalStatus};
-use onefold_part::Part;
+use onefold_part::{AuditRules, Part};
 use onefold_s3::Traffic;
 use onefold_security::{AccessControl, Security};
 use onefold_services::ServicesNode;
@@ -72,7 +72,7 @@ pub(crate) struct MonitoringParts {
     pub(crate) sampler: Arc<Sampler>,
 }
 
-/// Every [`Part`] of the node. Being here gives it its calls, workers, metrics and share of the report.
+/// Every [`Part`] of the node. Being here gives it its calls, audit, workers, metrics and findings.
 #[derive(Default)]
 pub(crate) struct PartList(pub(crate) Vec<Arc<dyn Part>>);
 
@@ -173,9 +173,12 @@ impl Parts {
     pub(crate) fn router(&self, Process { config, open_files, security, .. }: &Process) -> Router {
         let Self { member, joined, systems, monitoring, .. } = self;
         let mut router = Router::default();
+        let mut audit_rules = AuditRules::default();
         for part in &self.all.0 {
             part.clone().register(&mut router);
+            part.plan_audit(&mut audit_rules);
         }
+        router.set_interceptor(self.access.for_peer_port(audit_rules));
 
         onefold_kv::register(&systems.stores, &member.peers, &mut router);
         systems.files.register(&mut router);

@@ -23,7 +23,7 @@ use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::records::Record;
 use onefold_node_core::registry::{ChangeRefused, change};
 use onefold_node_core::revival::{Plan, Replica, Stopped, Survey};
-use onefold_part::Part;
+use onefold_part::{AuditRules, Part, audit};
 use onefold_records::schema;
 use onefold_replica::{AnswerSize, Consistency, NotRevived};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -286,6 +286,12 @@ impl Part for Reviver {
         router.answer_node(ReviveReplica, &self, async |reviver, _, (group, order)| {
             reviver.revive_here(group, order).await
         });
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            Revive(lost) => lost,
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use onefold_image::{Cluster, ImageError};
 use onefold_membership::Membership;
 use onefold_membership::level::UpgradeGuard;
 use onefold_metrics::Scope;
-use onefold_part::{Part, Workers};
+use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::retry::RetryPolicy;
 use onefold_types::tagged::Tagged;
@@ -136,6 +136,16 @@ impl Part for StandbyServer {
         router.answer(Forget, member, async |member, standby| {
             orders::forget(&member.system, standby).await.map_err(to_remote)
         });
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            Follow(following) => following.primary.addresses,
+            GiveWay(following) => following.primary.addresses,
+            Switch(_) => (),
+            Promote(is_forced) => is_forced,
+            Forget(standby) => standby.to_string(),
+        }
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {

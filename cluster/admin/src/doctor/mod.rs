@@ -20,6 +20,7 @@ mod machines;
 mod mounts;
 mod named_keys;
 mod notifications;
+mod parts;
 mod redundancy;
 mod rollbacks;
 mod space;
@@ -36,7 +37,7 @@ use std::cmp::Reverse;
 use std::fmt;
 
 use onefold_types::NodeId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::ClusterReport;
 
@@ -53,6 +54,7 @@ pub use compat::{
 pub use delays::judge_delays;
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, judge_machine};
 pub use mounts::judge_mounts;
+pub use parts::ReportedFinding;
 pub use workers::failing_workers;
 pub use zones::{judge_tie_breaker, judge_zone_loss, judge_zones};
 
@@ -92,6 +94,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(report.notifications.iter().flat_map(notifications::judge));
     findings.extend(report.imports.iter().filter_map(imports::judge));
     findings.extend(report.nodes.iter().flat_map(named_keys::judge));
+    findings.extend(report.nodes.iter().flat_map(parts::judge));
     findings.extend(judge_zones(report));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
     findings
@@ -113,7 +116,7 @@ pub fn troubles(report: &ClusterReport) -> Vec<Finding> {
 }
 
 /// How soon somebody has to act.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
     /// It may be meant so.

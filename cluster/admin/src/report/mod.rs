@@ -325,6 +325,8 @@ pub struct MemberReport {
     pub has_damaged_table: bool,
     /// Its machine. Part `health`.
     pub health: Option<Health>,
+    /// What its parts have found themselves. Part `health`.
+    pub findings: Vec<crate::doctor::ReportedFinding>,
     /// What is slow there. Part `delays`.
     pub slow: Vec<SlowPart>,
     /// What the under-replicated chunks wait for, if it leads the files. Part `delays`.

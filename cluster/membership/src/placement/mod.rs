@@ -25,13 +25,15 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::future::BoxFuture;
 use onefold_admin::{
-    GetKeyspaceUsage, GetNodeStatus, GetScopedStatus, KeyspaceUsage, MemberReport, MisplacedLeader,
-    NodeStatus, PlacementStatus, ReportParts, StatusScope,
+    AddNode, CreateKeyspace, DeleteKeyspace, DiscardGroup, DrainNode, GetKeyspaceUsage,
+    GetNodeStatus, GetScopedStatus, GiveUpNamespaceGroup, KeyspaceUsage, MemberReport,
+    MisplacedLeader, NodeStatus, PauseRebalancing, PlacementStatus, PreferZones, RemoveNode,
+    ReportParts, SetKeyspace, SetKeyspaceReplicas, SetMaintenance, SetTieBreaker, StatusScope,
 };
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::placement::{Contents, World};
 use onefold_node_core::registry::Registry;
-use onefold_part::Part;
+use onefold_part::{AuditRules, Part, audit};
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, GroupId, NodeId, Timestamp};
 use parking_lot::Mutex;
@@ -184,6 +186,24 @@ impl Part for Placement {
         maintenance::register(&self.member, router);
         rebalancing::register(&self.member, router);
         zones::register(&self.member, router);
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            AddNode(node) => node,
+            DrainNode(drain) => drain,
+            SetMaintenance(maintenance) => maintenance,
+            PauseRebalancing(is_paused) => is_paused,
+            PreferZones((subject, zones)) => (subject.to_string(), zones),
+            SetTieBreaker(zone) => zone,
+            RemoveNode(removal) => removal,
+            DiscardGroup(name) => name,
+            GiveUpNamespaceGroup(group) => group.to_string(),
+            CreateKeyspace(new) => new.name,
+            SetKeyspace(change) => change,
+            SetKeyspaceReplicas(choice) => choice,
+            DeleteKeyspace(name) => name,
+        }
     }
 
     fn report(&self, wanted: ReportParts, report: &mut MemberReport) {

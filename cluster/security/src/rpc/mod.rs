@@ -23,10 +23,11 @@ use onefold_authz::{
     Resource, ResourceKind, Role, decide,
 };
 use onefold_cipher::Key;
+use onefold_part::audit::{AuditRules, Audited};
 use onefold_transport::{EncodedAnswer, Interceptor, Method, PendingCall, RemoteCode, RemoteError};
+use serde_json::Value;
 use tokio::sync::OnceCell;
 
-use self::audited::Audited;
 use crate::authorizer::actor;
 use crate::{AccessControl, to_remote};
 
@@ -34,8 +35,12 @@ pub(crate) use services::reads_of_a_module;
 
 type Answer = Result<EncodedAnswer, RemoteError>;
 
+/// A call that is recorded only because it was refused.
+const REFUSED: Audited = Audited { target: Value::Null, failure_in: |_| None };
+
 pub(crate) struct Authorizing {
     control: Arc<AccessControl>,
+    audit_rules: AuditRules,
     /// What capability tokens for the bytes of files are signed with.
     capability_secret: OnceCell<Key>,
 }
@@ -53,12 +58,13 @@ struct UserCall<'a> {
 }
 
 impl Authorizing {
-    pub(crate) fn new(control: &Arc<AccessControl>) -> Self {
-        Self { control: control.clone(), capability_secret: OnceCell::new() }
+    pub(crate) fn new(control: &Arc<AccessControl>, mut audit_rules: AuditRules) -> Self {
+        audited::add_rules(control, &mut audit_rules);
+        Self { control: control.clone(), audit_rules, capability_secret: OnceCell::new() }
     }
 
     async fn authorize_and_run(&self, context: &RequestContext, call: PendingCall) -> Answer {
-        let Self { control, capability_secret } = self;
+        let Self { control, capability_secret, .. } = self;
         let (operation, action) = (call.name(), call.action());
         let Some(user) = control.security.authorizer.permissions_of(context) else {
             if let Err(mut refusal) =
@@ -98,7 +104,7 @@ impl Interceptor for Authorizing {
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
             let (log, operation, method) = (&self.control.security.audit, call.name(), call.method);
-            let audited = audited::describe(&self.control, &call);
+            let audited = self.audit_rules.describe(&call);
             if let (Some(Audited { target, .. }), Some(Role::Admin | Role::Operator)) =
                 (&audited, context.role())
             {
@@ -108,8 +114,7 @@ impl Interceptor for Authorizing {
             let is_refused = answer
                 .as_ref()
                 .is_err_and(|it| it.code == RemoteCode::Denied || context.role().is_none());
-            if let Some(Audited { target, failure_in }) =
-                audited.or(is_refused.then_some(Audited::REFUSED))
+            if let Some(Audited { target, failure_in }) = audited.or(is_refused.then_some(REFUSED))
             {
                 let failure =
                     answer.as_ref().map_or_else(|error| Some(error.message.clone()), failure_in);

@@ -166,13 +166,13 @@ fn print_text(
         println!("{line}");
     }
     mount::print_summary(live_mounts(report), arguments.all);
-    if let Some(line) = report.notifications.as_ref().and_then(crate::webhooks::summary) {
+    if let Some(line) = report.notifications.as_ref().and_then(crate::s3::webhooks::summary) {
         println!("{line}");
     }
     for import in &report.imports {
         println!("{}", crate::fs::import::summary(import));
     }
-    if let Some(line) = crate::kms::summary(report) {
+    if let Some(line) = crate::s3::kms::summary(report) {
         println!("{line}");
     }
     print_services(report);

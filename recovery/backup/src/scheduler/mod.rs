@@ -21,7 +21,7 @@ use onefold_cipher::Key;
 use onefold_kv::{Kv, KvError, RangeRequest};
 use onefold_membership::Membership;
 use onefold_metrics::Scope;
-use onefold_part::{Part, Workers};
+use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_records::Consistency::{self, Linearizable, Serializable};
 use onefold_records::commit;
 use onefold_records::{Record, schema};
@@ -190,6 +190,13 @@ impl Part for Scheduler {
         });
         router.answer_node(TryTarget, &(), async |(), _, record| Ok(record.open().await.err()));
         self.packer.register(router);
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            SetBackupSchedule(plan) => plan.target.to_string(),
+            RemoveBackupSchedule(()) => (),
+        }
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {

@@ -21,7 +21,7 @@ use onefold_admin::{AcceptRollback, Rollback};
 use onefold_files::{Disks, FilesError, LocalFiles};
 use onefold_kv::KvError;
 use onefold_membership::Membership;
-use onefold_part::{Part, Workers};
+use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_replica::{Consistency, Group, ReadError, ReplicaError, Watermark};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
@@ -107,6 +107,12 @@ impl Part for RollbackDetector {
             detector.member.level.require(Feature::UniqueChunkIds, "accepting a rollback").await?;
             Ok(detector.accept().await?)
         });
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            AcceptRollback(()) => (),
+        }
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {

@@ -29,7 +29,7 @@ use onefold_kv::{Keyspaces, Kv, KvError, PutRequest};
 use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
 use onefold_metrics::Scope;
-use onefold_part::{Part, Workers};
+use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_records::schema;
 use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
@@ -40,7 +40,7 @@ pub use self::etcd_users::keep_etcd_users;
 use self::pins::Pins;
 pub use self::read::{head, pages};
 use crate::Cluster;
-use crate::methods::{Claim, Keep, ReadBlob, Store, StoreAs};
+use crate::methods::{Claim, Keep, ReadBlob, Store, StoreAs, Take};
 
 /// Takes images of the cluster, serves their pages, and applies the steps of loads.
 pub struct ImageServer {
@@ -84,6 +84,13 @@ impl ImageServer {
 impl Part for ImageServer {
     fn register(self: Arc<Self>, router: &mut Router) {
         register(&self, router);
+    }
+
+    fn plan_audit(&self, rules: &mut AuditRules) {
+        audit! { rules,
+            Take(is_routine) => (!is_routine).then_some(())?,
+            Claim(()) => (),
+        }
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {

@@ -1,14 +1,19 @@
 //! `onefold s3`: what is managed of the S3 API.
 
+mod access_keys;
+mod accounts;
+pub mod kms;
+pub mod webhooks;
+
 use clap::Subcommand;
 use serde_json::json;
 
+use self::access_keys::KeyCommand;
+use self::accounts::AccountCommand;
+use self::kms::KmsCommand;
+use self::webhooks::WebhookCommand;
 use crate::Global;
-use crate::access_keys::{self, KeyCommand};
-use crate::accounts::{self, AccountCommand};
-use crate::kms::{self, KmsCommand};
 use crate::output::print_outcome;
-use crate::webhooks::{self, WebhookCommand};
 
 /// What can be managed.
 #[derive(Subcommand)]
@@ -32,6 +37,30 @@ pub enum S3Command {
         #[arg(value_parser = ["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"])]
         ownership: Option<String>,
     },
+}
+
+impl S3Command {
+    /// What it does that cannot be undone.
+    pub fn consequence(&self) -> Option<String> {
+        Some(match self {
+            Self::Key(KeyCommand::Remove { access_key }) => {
+                format!("removes the access key {access_key}")
+            }
+            Self::Key(KeyCommand::Rotate { access_key, overlap }) if overlap.is_zero() => {
+                format!("ends the access key {access_key} at once")
+            }
+            Self::Kms(KmsCommand::Remove { name }) => {
+                format!("removes the key {name}, whose objects can never be read again")
+            }
+            Self::Webhook(WebhookCommand::Remove { name }) => {
+                format!("removes the webhook {name}")
+            }
+            Self::Webhook(WebhookCommand::Skip { name, bucket, .. }) => {
+                format!("gives up events of {bucket} that {name} has not got")
+            }
+            _ => return None,
+        })
+    }
 }
 
 /// Runs the verb.
