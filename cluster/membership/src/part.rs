@@ -30,7 +30,9 @@ impl Part for Membership {
         workers.add("zone-watch", &self, async |member, worker| {
             member.zone_rules.follow(&member.system, &worker).await
         });
-        workers.add("relay-search", &self, async |member, _| member.peers.keep_relays().await);
+        workers.add("relay-search", &self, async |member, worker| {
+            member.peers.keep_relays(|| worker.busy()).await
+        });
         workers.add("route-update", &self, async |member, worker| {
             member.routes.follow(&member.assignments, &worker).await
         });

@@ -35,14 +35,16 @@ const FAR_CANDIDATES_MAX: usize = 3;
 
 impl Peers {
     /// Relays calls and messages around broken links for as long as it is polled. Never ends.
-    pub async fn keep_relays(&self) {
+    ///
+    /// What `begin_work` returns is kept for as long as a node is looked after.
+    pub async fn keep_relays<Guard>(&self, begin_work: impl Fn() -> Guard) {
         let troubles = &self.context.troubles;
         let mut searched = BTreeSet::new();
         let mut searches = FuturesUnordered::new();
         loop {
             for node in troubles.nodes() {
                 if searched.insert(node) {
-                    searches.push(self.search(node));
+                    searches.push(self.search(node, begin_work()));
                 }
             }
             tokio::select! {
@@ -53,7 +55,7 @@ impl Peers {
     }
 
     /// Looks after a node for as long as it is in trouble and somebody wants it.
-    async fn search(&self, node: NodeId) -> NodeId {
+    async fn search<Guard>(&self, node: NodeId, _work: Guard) -> NodeId {
         let mut backoff = SEARCHES.backoff();
         while let Some(trouble) = self.context.troubles.take(node) {
             if let Some(relay) = self.needed_relay(node, trouble).await {

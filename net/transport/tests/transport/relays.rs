@@ -60,7 +60,7 @@ impl Triangle {
         let sender = peers_of_node_1(relay.address);
         sender.set_address(NODE_3, dead_end.local_addr().expect("it is bound").to_string());
         let searching = sender.clone();
-        let search = tokio::spawn(async move { searching.keep_relays().await });
+        let search = tokio::spawn(async move { searching.keep_relays(|| ()).await });
         eventually("node 2 becomes the relay", || {
             sender.send(NODE_3, onefold_transport::MethodId(10), Bytes::new());
             sender.relays() == [(NODE_3, NODE_2)].into()
