@@ -10,6 +10,10 @@ use crate::order::Machine;
 
 const LATENCY_DEFAULT: Duration = Duration::from_micros(150);
 
+/// Packets arrive at multiples of this time, as from a network card that coalesces its interrupts. A node then
+/// takes the answers to one broadcast in one turn.
+const COALESCING_MICROS: u64 = 400;
+
 /// The machine that sends, and the one that receives.
 pub(super) type Route = (Machine, Machine);
 
@@ -42,7 +46,9 @@ impl<P> Links<P> {
     pub(super) fn send(&mut self, now: Duration, route: Route, packet: P) {
         let percent = self.random.random_range(100..200);
         let link = self.link(route);
-        let arrival = link.last_arrival.max(now + link.latency * percent / 100);
+        let earliest_micros = (now + link.latency * percent / 100).as_micros() as u64;
+        let coalesced = Duration::from_micros(earliest_micros.next_multiple_of(COALESCING_MICROS));
+        let arrival = link.last_arrival.max(coalesced);
         link.last_arrival = arrival;
         self.sent += 1;
         self.in_flight.insert((arrival, self.sent), (route, packet));

@@ -6,12 +6,13 @@
 //! | `calls/` | what each trapped system call does |
 //! | `world` | the state of the run |
 //! | `scheduler` | which threads wait for what |
-//! | `network`, `links`, `disk` | the virtual devices |
+//! | `network`, `far_end`, `links`, `disk` | the virtual devices |
 //! | `trace` | the record by which two runs are compared |
 //! | `kernel/` | the interfaces of Linux |
 
 mod calls;
 mod disk;
+mod far_end;
 mod kernel;
 mod links;
 mod network;

@@ -5,13 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, Shutdown, SocketFlags, SocketType};
 
+use super::far_end::{FarEnd, Written};
 use super::kernel::{Poller, is_ready};
 use super::links::{Links, Route};
 use super::trace::Trace;
@@ -21,6 +22,9 @@ use crate::order::Machine;
 const WINDOW_BYTES: usize = 512 << 10;
 
 const PACKET_BYTES_MAX: usize = 64 << 10;
+
+/// Peeked bytes are consumed this soon, since a few hundred tiny writes fill a guest's buffer.
+const CONSUMING_DELAY: Duration = Duration::from_secs(1);
 
 /// The ports of sockets that ask for none.
 const EPHEMERAL_PORTS: std::ops::RangeInclusive<u16> = 32768..=60999;
@@ -43,8 +47,7 @@ enum Content {
 }
 
 struct Socket {
-    /// The network's end of the pair.
-    far_end: OwnedFd,
+    far_end: FarEnd,
     /// The inode of the guest's end.
     inode: u64,
     machine: Machine,
@@ -98,6 +101,8 @@ pub(super) struct Network {
     port_owners: BTreeMap<u16, Machine>,
     created: u64,
     ephemeral_ports: std::iter::Cycle<std::ops::RangeInclusive<u16>>,
+    /// When the peeked bytes of all sockets are consumed.
+    consuming_time: Option<Duration>,
     poller: Poller,
     buffer: Vec<u8>,
 }
@@ -113,6 +118,7 @@ impl Network {
             port_owners: BTreeMap::new(),
             created: 0,
             ephemeral_ports: EPHEMERAL_PORTS.cycle(),
+            consuming_time: None,
             poller: Poller::new()?,
             buffer: vec![0; PACKET_BYTES_MAX],
         })
@@ -125,7 +131,8 @@ impl Network {
             rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
         self.created += 1;
         let id = SocketId(self.created);
-        self.poller.watch(&far_end, libc::EPOLLIN | libc::EPOLLOUT, id.0)?;
+        self.poller.watch(&far_end, libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLRDHUP, id.0)?;
+        let far_end = FarEnd::new(far_end);
         let inode = rustix::fs::fstat(&guest_end)?.st_ino;
         let state = SocketState::Unconnected;
         let socket =
@@ -223,7 +230,7 @@ impl Network {
         if !is_local(destination.ip()) {
             return Err(Errno::NETUNREACH);
         }
-        while is_ready([(guest_end.as_fd(), libc::POLLOUT)], 0)? == [true] {
+        while is_ready(guest_end, libc::POLLOUT)? {
             rustix::net::send(guest_end, &self.buffer, SendFlags::DONTWAIT)?;
         }
         let source = SocketAddr::new(loopback_like(destination.ip()), self.ephemeral_port());
@@ -240,19 +247,44 @@ impl Network {
 
     /// Sends what guests have written, and delivers what has arrived.
     pub(super) fn advance(&mut self, now: Duration, trace: &mut Trace) -> Result<(), Errno> {
+        self.send_written(now, trace)?;
+        self.deliver_arrived(now, trace)
+    }
+
+    fn send_written(&mut self, now: Duration, trace: &mut Trace) -> Result<(), Errno> {
         for (token, events) in self.poller.take_events()? {
             let id = SocketId(token);
             let Some(socket) = self.sockets.get_mut(&id) else { continue };
             socket.is_closed |= events & libc::EPOLLHUP != 0;
+            socket.far_end.is_shut_down |= events & libc::EPOLLRDHUP != 0;
             self.hand_to_guest(now, id, trace);
             if events & (libc::EPOLLIN | libc::EPOLLHUP) != 0 {
                 self.take_from_guest(now, id, trace);
             }
         }
+        Ok(())
+    }
+
+    /// The half of [`advance`](Self::advance) that is enough when only time has passed.
+    pub(super) fn deliver_arrived(
+        &mut self,
+        now: Duration,
+        trace: &mut Trace,
+    ) -> Result<(), Errno> {
         while let Some((route, packet)) = self.links.receive(now) {
             self.deliver(now, route, packet, trace)?;
         }
+        if self.consuming_time.take_if(|time| *time <= now).is_some() {
+            for socket in self.sockets.values_mut() {
+                socket.far_end.consume(&mut self.buffer);
+            }
+        }
         Ok(())
+    }
+
+    /// When the network next has something to do by itself.
+    pub(super) fn next_event(&self) -> Option<Duration> {
+        self.links.next_arrival().into_iter().chain(self.consuming_time).min()
     }
 
     fn deliver(
@@ -393,21 +425,24 @@ impl Network {
         if let SocketState::Connected(connection) = &mut socket.state {
             let to = connection.peer;
             while !connection.has_sent_end && connection.unacknowledged_bytes < WINDOW_BYTES {
-                let buffer = &mut self.buffer[..];
-                let content = match rustix::net::recv(&socket.far_end, buffer, RecvFlags::DONTWAIT)
-                {
-                    Err(Errno::AGAIN) => break,
-                    Ok((count @ 1.., _)) => {
-                        trace.note_bytes(now, id.0, &self.buffer[..count]);
-                        connection.unacknowledged_bytes += count;
-                        Content::Data { to, bytes: self.buffer[..count].to_vec() }
+                let content = match socket.far_end.take(&mut self.buffer) {
+                    Written::Nothing => break,
+                    Written::Bytes(bytes) => {
+                        trace.note_bytes(now, id.0, &bytes);
+                        connection.unacknowledged_bytes += bytes.len();
+                        Content::Data { to, bytes }
                     }
-                    Ok(_) | Err(_) => {
+                    Written::End => {
                         connection.has_sent_end = true;
                         Content::End { to }
                     }
                 };
                 self.links.send(now, connection.route, Packet { from: id, content });
+                // A peek that was not consumed has seen all there is.
+                if socket.far_end.has_peeked() && !socket.far_end.is_shut_down {
+                    self.consuming_time.get_or_insert(now + CONSUMING_DELAY);
+                    break;
+                }
             }
             is_done &= connection.has_sent_end;
         }

@@ -1,7 +1,7 @@
 //! Which threads wait for what, and which one runs next.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
@@ -166,7 +166,7 @@ impl Scheduler {
     pub(super) fn has_events(&mut self, id: EpollId) -> Result<Option<bool>, Errno> {
         let Some(epoll) = self.epolls.get_mut(&id) else { return Ok(None) };
         if epoll.may_have_events {
-            [epoll.may_have_events] = is_ready([(epoll.file.as_fd(), libc::POLLIN)], 0)?;
+            epoll.may_have_events = is_ready(&epoll.file, libc::POLLIN)?;
         }
         Ok(Some(epoll.may_have_events))
     }

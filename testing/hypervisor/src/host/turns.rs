@@ -12,7 +12,7 @@ use rand::RngExt;
 use rustix::io::Errno;
 
 use super::calls::{self, Birth, Step};
-use super::kernel::{Call, Guest, GuestClock, is_ready};
+use super::kernel::{Call, Guest, GuestClock, Ticker, await_any, is_ready};
 use super::scheduler::{Event, ProcessId, ThreadId, Wait};
 use super::world::{FIRST_PROCESS, MONOTONIC_START, Process, Thread, World};
 use crate::order::Machine;
@@ -27,14 +27,14 @@ const PREEMPTION_ODDS: u32 = 8;
 /// While threads are ready, files and deadlines are looked at before one in so many turns.
 const LOOK_ODDS: u32 = 8;
 
-/// A thread that has made no call for so long is looked at.
-const SILENCE_MS: i32 = 1000;
+/// A thread that sleeps in the kernel for this long will not wake up.
+const SLEEPING_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// A thread that sleeps in the kernel at so many looks in a row will not wake up.
-const SLEEPING_LOOKS_MAX: u32 = 10;
+/// A thread that makes no call for this long spins, since its clock stands still between calls.
+const SILENT_TIME_MAX: Duration = Duration::from_mins(3);
 
-/// A thread that makes no call for so many looks in a row spins, since its clock stands still between calls.
-const SILENT_LOOKS_MAX: u32 = 180;
+/// After these calls a process is likely to end.
+const ENDING_CALLS: [libc::c_long; 3] = [libc::SYS_exit_group, libc::SYS_exit, libc::SYS_kill];
 
 /// The kernel's own error number by which it restarts a call after a signal's handler, if that asks for it.
 const ERESTARTSYS: i64 = 512;
@@ -47,14 +47,25 @@ pub(super) struct Turns<'a> {
     born: u64,
     /// The first call of a thread that has just been made.
     newborn_call: Option<Call>,
+    /// Whether the last call was one of the [`ENDING_CALLS`].
+    expects_end: bool,
+    _ticker: Ticker,
 }
 
 impl<'a> Turns<'a> {
     /// Takes over the first guest, which stands before its `execve`.
     pub(super) fn begin(world: World, simulation: &'a Simulation) -> Result<Self, SimulationError> {
         let call = world.trap.receive()?;
-        let began = Instant::now();
-        let mut turns = Self { world, calls: 0, simulation, began, born: 0, newborn_call: None };
+        let mut turns = Self {
+            world,
+            calls: 0,
+            simulation,
+            began: Instant::now(),
+            born: 0,
+            newborn_call: None,
+            expects_end: false,
+            _ticker: Ticker::start()?,
+        };
         let guest = Guest::open(call.tid).map_err(SimulationError::Unsupported)?;
         guest.file(0).map_err(|errno| SimulationError::Unsupported(errno.into()))?;
         let first = Process {
@@ -83,15 +94,22 @@ impl<'a> Turns<'a> {
                 world.network.advance(world.now, &mut world.trace)?;
                 world.scheduler.wake_due(world.now)?;
             }
-            if let Some(thread) = world.scheduler.pick(&mut world.random) {
-                self.take_turn(thread)?;
-            } else {
-                let events = [world.scheduler.next_deadline(), world.network.links.next_arrival()];
-                let next = events.into_iter().flatten().min().ok_or(SimulationError::Deadlock)?;
-                world.now = world.now.max(next);
+            match world.scheduler.pick(&mut world.random) {
+                Some(thread) => self.take_turn(thread)?,
+                None => self.pass_time()?,
             }
             self.check_limits()?;
         }
+    }
+
+    /// Sets the clock to the next event, since all threads wait.
+    fn pass_time(&mut self) -> Result<(), SimulationError> {
+        let world = &mut self.world;
+        let events = [world.scheduler.next_deadline(), world.network.next_event()];
+        let next = events.into_iter().flatten().min().ok_or(SimulationError::Deadlock)?;
+        world.now = world.now.max(next);
+        world.network.deliver_arrived(world.now, &mut world.trace)?;
+        Ok(world.scheduler.wake_due(world.now)?)
     }
 
     fn check_limits(&self) -> Result<(), SimulationError> {
@@ -162,6 +180,7 @@ impl<'a> Turns<'a> {
         thread.is_signalled = false;
         let process = thread.process;
         self.calls += 1;
+        self.expects_end = ENDING_CALLS.contains(&call.number);
         world.now += COMPUTING_TIME;
         world.trace.note_call(world.now, id.0, call.number);
 
@@ -185,42 +204,44 @@ impl<'a> Turns<'a> {
     /// Waits until the thread stands in a call, or its process has ended.
     fn await_call(&mut self, id: ThreadId) -> Result<(), SimulationError> {
         let Thread { tid, process, .. } = *self.world.thread(id);
-        let mut sleeping_looks = 0;
-        let mut silent_looks = 0;
+        let mut sleeps_since = None;
+        let mut silent_since = None;
         while self.world.thread(id).call.is_none() {
             let guest = &self.world.processes[&process].guest;
-            let files = [(self.world.trap.as_fd(), libc::POLLIN), (guest.as_fd(), libc::POLLIN)];
-            match is_ready(files, SILENCE_MS)? {
-                [_, true] => return self.end_process(process),
-                [true, false] => self.receive_call()?,
-                [false, false] => {
-                    self.check_limits()?;
-                    sleeping_looks = if is_sleeping(tid) { sleeping_looks + 1 } else { 0 };
-                    if sleeping_looks == SLEEPING_LOOKS_MAX {
-                        return Err(untrapped_call_of(tid));
-                    }
-                    silent_looks += 1;
-                    if silent_looks == SILENT_LOOKS_MAX {
-                        return Err(SimulationError::Spinning { program: first_word(tid, "comm") });
-                    }
-                }
+            let may_receive =
+                !self.expects_end || await_any([self.world.trap.as_fd(), guest.as_fd()])?[0];
+            if may_receive && self.receive_call()? {
+                continue;
+            }
+            if is_ready(&self.world.processes[&process].guest, libc::POLLIN)? {
+                return self.end_process(process);
+            }
+            self.check_limits()?;
+            if !is_sleeping(tid) {
+                sleeps_since = None;
+            } else if sleeps_since.get_or_insert_with(Instant::now).elapsed() > SLEEPING_TIME_MAX {
+                return Err(untrapped_call_of(tid));
+            }
+            if silent_since.get_or_insert_with(Instant::now).elapsed() > SILENT_TIME_MAX {
+                return Err(SimulationError::Spinning { program: first_word(tid, "comm") });
             }
         }
         Ok(())
     }
 
-    fn receive_call(&mut self) -> Result<(), SimulationError> {
+    /// Waits for a call until the next tick, and says whether one has come.
+    fn receive_call(&mut self) -> Result<bool, SimulationError> {
         let call = match self.world.trap.receive() {
             Ok(call) => call,
-            // A signal has taken the call back.
-            Err(Errno::NOENT | Errno::INTR) => return Ok(()),
+            // A signal has taken the call back, or has ended this wait.
+            Err(Errno::NOENT | Errno::INTR) => return Ok(false),
             Err(errno) => return Err(errno.into()),
         };
         match self.world.by_tid.get(&call.tid) {
             Some(&id) => self.world.thread(id).call = Some(call),
             None => self.newborn_call = Some(call),
         }
-        Ok(())
+        Ok(true)
     }
 
     fn end_process(&mut self, id: ProcessId) -> Result<(), SimulationError> {
@@ -278,9 +299,7 @@ impl<'a> Turns<'a> {
             if let Some(call) = self.newborn_call.take() {
                 return Ok(call);
             }
-            if is_ready([(self.world.trap.as_fd(), libc::POLLIN)], SILENCE_MS)? == [true] {
-                self.receive_call()?;
-            }
+            self.receive_call()?;
             self.check_limits()?;
         }
     }

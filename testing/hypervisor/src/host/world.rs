@@ -11,7 +11,7 @@ use chacha20::ChaCha8Rng;
 use rustix::process::{Signal, WaitOptions};
 
 use super::disk::Disk;
-use super::kernel::{Call, Guest, GuestClock, Trap, is_ready};
+use super::kernel::{Call, Guest, GuestClock, Trap, await_any};
 use super::network::Network;
 use super::scheduler::{ProcessId, Scheduler, ThreadId};
 use super::trace::Trace;
@@ -114,7 +114,7 @@ impl World {
         if is_harmless || survived & (1 << (signal.as_raw() - 1)) != 0 {
             return self.notice_signals(id);
         }
-        is_ready([(process.guest.as_fd(), libc::POLLIN)], -1)?;
+        while await_any([process.guest.as_fd()])? == [false] {}
         self.remove_process(id)
     }
 

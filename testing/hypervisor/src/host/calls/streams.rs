@@ -1,6 +1,6 @@
 //! Reading and writing at a descriptor's own position. On pipes and sockets these calls may have to wait.
 
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 
 use rustix::fs::{FileType, OFlags};
 use rustix::io::Errno;
@@ -53,7 +53,7 @@ pub(super) fn receive_message(caller: &mut Caller<'_>) -> Answer {
 }
 
 pub(super) fn pass_when_readable(caller: &Caller<'_>, file: OwnedFd) -> Answer {
-    if !is_blocking(&file)? || is_ready([(file.as_fd(), libc::POLLIN)], 0)? == [true] {
+    if !is_blocking(&file)? || is_ready(&file, libc::POLLIN)? {
         return Ok(Step::Pass);
     }
     await_file(caller, file, libc::POLLIN)
@@ -117,7 +117,7 @@ fn write_without_waiting(
     slices: &[[u64; 2]],
     length: u64,
 ) -> Answer {
-    let is_writable = || Ok::<_, Errno>(is_ready([(file.as_fd(), libc::POLLOUT)], 0)? == [true]);
+    let is_writable = || is_ready(&file, libc::POLLOUT);
     if !is_writable()? {
         return await_file(caller, file, libc::POLLOUT);
     }

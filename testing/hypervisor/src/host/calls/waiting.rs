@@ -1,6 +1,6 @@
 //! Calls that wait for a time, for another thread, or for one of several files.
 
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use rustix::io::Errno;
@@ -134,7 +134,7 @@ fn await_files(
     timeout: Option<Duration>,
 ) -> Answer {
     for (file, events) in &files {
-        if is_ready([(file.as_fd(), *events)], 0)? == [true] {
+        if is_ready(file, *events)? {
             return Ok(Step::Pass);
         }
     }

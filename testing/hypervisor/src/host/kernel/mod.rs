@@ -6,13 +6,15 @@ mod clock;
 mod guest;
 mod poll;
 mod seccomp;
+mod ticker;
 
 use rustix::io::Errno;
 
 pub(super) use self::clock::GuestClock;
 pub(super) use self::guest::Guest;
-pub(super) use self::poll::{Poller, is_ready};
+pub(super) use self::poll::{Poller, await_any, is_ready};
 pub(super) use self::seccomp::{Call, Trap, UNTRAPPED_SOCKETS, start_trapped};
+pub(super) use self::ticker::Ticker;
 
 /// Turns the C library's way of failing into Rust's.
 fn checked<T: PartialOrd + Default>(result: T) -> Result<T, Errno> {

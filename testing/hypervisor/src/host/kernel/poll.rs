@@ -2,15 +2,28 @@
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
-use rustix::io::Errno;
+use rustix::io::{Errno, retry_on_intr};
 
 use super::checked;
 
 /// Most events that one call fetches.
 const EVENTS_MAX: usize = 64;
 
-/// For each file, whether it has one of its events, an error or a hangup. It waits for the first up to `timeout_ms`.
-pub(crate) fn is_ready<const N: usize>(
+/// Whether the file has one of these events, an error or a hangup.
+pub(crate) fn is_ready(file: impl AsFd, events: i16) -> Result<bool, Errno> {
+    let [is_ready] = retry_on_intr(|| poll([(file.as_fd(), events)], 0))?;
+    Ok(is_ready)
+}
+
+/// Waits until one of the files is readable or a signal arrives, and says for each whether it is.
+pub(crate) fn await_any<const N: usize>(files: [BorrowedFd<'_>; N]) -> Result<[bool; N], Errno> {
+    match poll(files.map(|file| (file, libc::POLLIN)), -1) {
+        Err(Errno::INTR) => Ok([false; N]),
+        polled => polled,
+    }
+}
+
+fn poll<const N: usize>(
     files: [(BorrowedFd<'_>, i16); N],
     timeout_ms: i32,
 ) -> Result<[bool; N], Errno> {

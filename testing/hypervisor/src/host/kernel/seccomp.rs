@@ -9,7 +9,7 @@ use std::process::Command;
 use std::thread;
 
 use libc::{c_long, sock_filter};
-use rustix::io::Errno;
+use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags,
@@ -52,7 +52,7 @@ impl AsFd for Trap {
 }
 
 impl Trap {
-    /// Waits for a call. It fails with `NOENT` if the caller has died meanwhile.
+    /// Waits for a call. It fails with `NOENT` if the caller has died meanwhile, and with `INTR` at a signal.
     pub(crate) fn receive(&self) -> Result<Call, Errno> {
         // SAFETY: the struct consists of integers, and the kernel wants it zeroed.
         let mut notice: libc::seccomp_notif = unsafe { std::mem::zeroed() };
@@ -78,10 +78,10 @@ impl Trap {
 
     fn send(&self, response: libc::seccomp_notif_resp) -> Result<(), Errno> {
         // SAFETY: this request reads one such struct.
-        let sent = unsafe {
+        let send = || unsafe {
             libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw const response)
         };
-        checked(sent).map(drop)
+        retry_on_intr(|| checked(send())).map(drop)
     }
 
     /// Gives the caller's process a descriptor of `file`, and returns its number there: `number`, or the lowest free one.
@@ -100,9 +100,10 @@ impl Trap {
             newfd_flags: if closes_on_exec { libc::O_CLOEXEC.cast_unsigned() } else { 0 },
         };
         // SAFETY: this request reads one such struct.
-        checked(unsafe {
+        let add = || unsafe {
             libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_ADDFD, &raw const request)
-        })
+        };
+        retry_on_intr(|| checked(add()))
     }
 }
 
