@@ -45,6 +45,10 @@ BUGS = {
     "retention": Bug("retention-ignores-loss", 1799180232),
     # A standby copies its primary's rollback.
     "standby": Bug("standby-follows-loss", 1799180240),
+    # Packing stores other bytes than the files have.
+    "shifted": Bug("packing-shifts-bytes", 1),
+    # Packing notes its progress, and has stored nothing.
+    "unpacked": Bug("packing-stores-nothing", 1),
 }
 
 

@@ -234,6 +234,16 @@ impl Access {
         Ok(Bucket::new(url, UrlStyle::Path, name.to_owned(), "us-east-1")?)
     }
 
+    /// The page of metrics at the node's HTTP port.
+    pub(crate) async fn read_metrics(&self, address: String) -> anyhow::Result<String> {
+        let mut port = self.s3.clone();
+        port.address = address;
+        let request = Request::get("/metrics");
+        let answer =
+            Connection::default().send(&port, request, Bytes::new(), ANSWER_TIMEOUT).await?;
+        Ok(String::from_utf8(answer.into_body().into())?)
+    }
+
     /// Another port of the node that is encrypted as the one for S3 is.
     pub(crate) fn web_port(&self, number: u16) -> Endpoint {
         let mut port = self.s3.clone();

@@ -79,6 +79,16 @@ impl Load {
     /// Writes a file of the largest class, which the clients seldom do.
     pub(crate) async fn write_large_file(&self, node: &Access, bucket: &'static str, key: String) {
         let [.., (length, _)] = FILE_BYTES;
+        self.write_file(node, bucket, key, length).await;
+    }
+
+    pub(crate) async fn write_file(
+        &self,
+        node: &Access,
+        bucket: &'static str,
+        key: String,
+        length: usize,
+    ) {
         self.write(node, Api::Native, &Name::File { bucket, key }, Some(length)).await;
     }
 

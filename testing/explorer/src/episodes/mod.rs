@@ -9,6 +9,7 @@ mod disks;
 mod faults;
 mod nodes;
 mod notifications;
+mod packing;
 mod rights;
 mod rollbacks;
 mod services;
@@ -68,6 +69,8 @@ pub enum Episode {
     Unmounted,
     /// A bucket gets another erasure code
     Recode,
+    /// Small files are packed while they are overwritten
+    Pack,
     /// A bucket gets versions, or a named key
     Configure,
     /// A bucket is removed by mistake, and brought back
@@ -139,6 +142,7 @@ impl Episode {
             Self::Faults => 3,
             Self::Grow => u32::from(size < NODES_MAX) * if size < 3 { 6 } else { 1 },
             Self::Shrink => u32::from(size > 3),
+            Self::Pack => 3 * u32::from(packing::is_certain(site)),
             Self::PartPair => u32::from(zones::has_three(site)),
             Self::LoseZone | Self::PreferZone => 2 * u32::from(zones::has_three(site)),
             Self::TieBreaker => 2 * u32::from(zones::possible_tie_breaker(site).is_some()),
@@ -219,6 +223,7 @@ impl Episode {
             Self::Wipe => nodes::wipe(run).await,
             Self::Unmounted => nodes::unmounted(run).await,
             Self::Recode => disks::recode(run).await,
+            Self::Pack => packing::pack(run).await,
             Self::Configure => buckets::configure(run).await,
             Self::Undelete => buckets::undelete(run).await,
             Self::Notify => notifications::notify(run).await,

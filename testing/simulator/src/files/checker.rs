@@ -252,7 +252,6 @@ impl World {
                 *file = [&file[..], bytes].concat().into();
             }
             (Command::Relocate { moves, .. }, _) => self.relocated(moves),
-            (Command::Pack(files), Reply::Totals(packed)) => self.packed(files, packed.files),
             (Command::Remove { keys, .. }, _) => {
                 self.checker.files.retain(|key, _| !keys.contains(key))
             }

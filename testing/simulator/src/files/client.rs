@@ -56,11 +56,9 @@ pub(super) async fn work(process: Process) {
             return;
         }
         let (options, condition) = (CopyOptions::default(), Condition::Always);
-        let packs = process.world().plan.pack_after.is_some();
         // What fails is tried again by the next turn.
         let _ = match kind {
             _ if is_read => process.read_file(one).await,
-            0..30 if packs => process.write_inline(one).await,
             0..40 => process.write_small(one).await,
             40..65 => process.write_big(one).await,
             65..75 => process.append_record(one).await,
@@ -80,14 +78,6 @@ impl Process {
     pub(super) async fn remove(&self, path: FilePath) -> Result<(), FilesError> {
         let (bucket, keys) = (BUCKET.to_owned(), vec![path.key().to_owned()]);
         self.run(&Command::Remove { bucket, keys, removal: Removal::Final }).await.map(drop)
-    }
-
-    async fn write_inline(&self, path: FilePath) -> Result<(), FilesError> {
-        let bytes = {
-            let random = &mut self.world().random;
-            content(random.any(), random.pick(&[100, 1000, 1000, 4096]))
-        };
-        self.put_content(path, Content::inline(bytes.clone()), bytes).await
     }
 
     async fn write_small(&self, path: FilePath) -> Result<(), FilesError> {
@@ -134,15 +124,6 @@ impl Process {
     ) -> Result<(), FilesError> {
         let content = writer.settle().await?;
         assert_eq!(content.size(), bytes.len() as u64, "every byte lies in an extent");
-        self.put_content(path, content, bytes).await
-    }
-
-    async fn put_content(
-        &self,
-        path: FilePath,
-        content: Content,
-        bytes: Bytes,
-    ) -> Result<(), FilesError> {
         let (bucket, key, options) =
             (BUCKET.to_owned(), path.key().to_owned(), CreateOptions::default());
         let put = Command::PutFile { bucket, key, content, etag: "etag".to_owned(), options };

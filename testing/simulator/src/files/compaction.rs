@@ -130,7 +130,7 @@ fn overlap(one: &Extent, other: &Extent) -> bool {
 
 impl World {
     /// Whichever file refers to one of these places has its own bytes there. Says whether any does.
-    pub(super) fn check_users_of(&mut self, targets: &[&Extent]) -> bool {
+    fn check_users_of(&mut self, targets: &[&Extent]) -> bool {
         let mut is_used = false;
         for (key, Content { inline, extents }) in self.contents() {
             let expected = self.checker.files()[&key].clone();

@@ -84,10 +84,6 @@ counted! {
     Compacted,
     /// A file was removed or replaced while compaction copied its bytes.
     CompactedInVain,
-    /// A small file has left its row for a chunk.
-    Packed,
-    /// A file was removed or replaced while it was being packed.
-    PackedInVain,
     /// A chunk that compaction had emptied was collected.
     CompactedCollected,
     /// A replica or fragment moved out of a zone, rack or node that had too many.

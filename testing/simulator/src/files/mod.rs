@@ -40,7 +40,6 @@ mod host;
 mod namespace;
 mod node;
 mod observer;
-mod packing;
 mod placement;
 mod plan;
 mod recovery;

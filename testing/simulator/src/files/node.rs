@@ -19,7 +19,7 @@ use super::{
     coverage::{Branch, FaultKind},
     disk::Disk,
     observer::Seen,
-    packing, scrub,
+    scrub,
     tasks::Incarnation,
     topology::{self, Site, Standing},
     world::{Micros, Process, SECOND, Shared, World},
@@ -176,10 +176,6 @@ pub(super) fn start(shared: &Shared, id: NodeId) {
         process.spawn(scrub::rounds(process.clone(), upkeep.scrub_pause));
         process.spawn(compaction::passes(process.clone(), upkeep.compaction_pause));
         process.spawn(topology::finish_removals(process.clone()));
-    }
-    let pack_after = process.world().plan.pack_after;
-    if let Some(age) = pack_after {
-        process.spawn(packing::passes(process.clone(), age));
     }
     process.spawn(chunkserver::heartbeats(process.clone()));
     process.spawn(chunkserver::touches(process.clone()));

@@ -47,8 +47,6 @@ pub(super) struct Plan {
     pub(super) upgraded_at: Micros,
     /// The level from then on.
     pub(super) upgraded_level: u32,
-    /// If some files are written into their rows: for how long they stay there unchanged.
-    pub(super) pack_after: Option<Micros>,
 }
 
 /// The knobs of an operator's work, and of the work in the background.
@@ -94,7 +92,6 @@ impl Plan {
             upkeep: None,
             upgraded_at: 0,
             upgraded_level: onefold_types::LEVEL,
-            pack_after: None,
         }
     }
 

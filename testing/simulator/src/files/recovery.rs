@@ -208,9 +208,6 @@ impl Run {
 
     /// Demands that the work in the background reaches its aims, while no client reads or writes.
     fn finish_upkeep(&mut self) -> Checked {
-        self.demand("cold small files are packed", RECOVERY_MAX, |world| {
-            world.unpacked().filter(|_| world.plan.pack_after.is_some())
-        })?;
         self.demand("a node that leaves holds nothing", RECOVERY_MAX, |world| world.left_behind())?;
         self.become_whole("after nodes have left")?;
         self.demand("compaction gives space back", RECOVERY_MAX, |world| world.wasted())?;

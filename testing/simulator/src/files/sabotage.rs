@@ -64,10 +64,6 @@ crate::counted::listed! {
         DigestFromRecords,
         /// A node leaves out of its answers the files that no record lists.
         SpareFilesUnlisted,
-        /// Packing stores other bytes than the files have.
-        PackingShiftsBytes,
-        /// Packing notes its progress and has stored nothing.
-        PackingNotEntered,
     }
 }
 

@@ -112,10 +112,8 @@ impl World {
             1 => plan.duration / 3,
             _ => 0,
         };
-        let packs = plan.upkeep.is_some() && seed % 20 >= 16;
-        let pack_after = packs.then(|| SECOND * random.pick(&[1, 3, 10]));
         let upgraded_level = if seed % 5 == 4 { plan.upgraded_level } else { 4 };
-        let plan = Plan { upgraded_at, upgraded_level, pack_after, ..plan };
+        let plan = Plan { upgraded_at, upgraded_level, ..plan };
         trace.show(|| format!("{plan:#?}"));
         let mut world = Self {
             plan,

@@ -43,8 +43,6 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
         Branch::Compacted,
         Branch::CompactedInVain,
         Branch::CompactedCollected,
-        Branch::Packed,
-        Branch::PackedInVain,
         Branch::MovedApart,
         Branch::MovedForBalance,
         Branch::MovedToNewNode,
@@ -85,8 +83,6 @@ fn every_bug_put_in_on_purpose_is_found() {
         (Sabotage::DrainIgnored, 3),
         (Sabotage::UsageUnreported, 78),
         (Sabotage::SpareFilesUnlisted, 3),
-        (Sabotage::PackingShiftsBytes, 18),
-        (Sabotage::PackingNotEntered, 19),
     ];
     assert!(hints.iter().all(|(_, seed)| has_digests(*seed)));
     let with_digests = (0..SEEDS_TO_FIND_A_BUG).filter(|seed| has_digests(*seed));
