@@ -4,12 +4,34 @@ use std::net::TcpListener;
 
 use onefold_admin::{MemberReport, ReportParts};
 use onefold_client::Client;
-use onefold_hypervisor::simulated;
+use onefold_hypervisor::{Machine, Order, is_guest, simulated};
 use onefold_types::NodeId;
 use serde_json::Value;
 
 use crate::encrypted::site::Site;
 use crate::local_cluster::LocalCluster;
+
+#[simulated]
+#[test]
+fn a_broken_link_is_named_by_its_ends_whose_workers_are_busy_with_it() {
+    if !is_guest() {
+        return;
+    }
+    let mut site = Site::new();
+    for node in 1..=3 {
+        Order::StartOn(Machine(node)).give();
+        site.start(node, "--join $PEER1,$PEER2,$PEER3");
+    }
+    Order::StartOn(Machine::default()).give();
+    site.until("onefold doctor --fail-on failure");
+    site.must("onefold doctor --fail-on failure >said; absent 'broken link' said");
+
+    Order::Cut(Machine(2), Machine(3)).give();
+    Order::Cut(Machine(3), Machine(2)).give();
+    let finding = "warning *ports *node 2 has a broken link, and reaches node 3 through node 1";
+    site.until(&format!("sleep 3; (onefold doctor || :) | grep '{finding}'"));
+    site.must("(onefold status --workers || :) | grep 'relay-search *busy'");
+}
 
 #[simulated]
 #[test]

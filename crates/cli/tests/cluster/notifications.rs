@@ -1,7 +1,8 @@
 //! Events of buckets reach webhooks in order, whatever happens to the nodes and to the receivers.
 
 use std::collections::BTreeSet;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -98,6 +99,42 @@ fn move_bucket(cluster: &mut LocalCluster) {
     cluster.wait_for("the move", |cluster| {
         cluster.run(&["fs", "groups", "--move", "/data", "--to", group]).status.success()
     });
+}
+
+/// Accepts one request, and returns the key of its first record.
+fn accept_event(listener: &TcpListener) -> String {
+    let (mut stream, _) = listener.accept().expect("a node connects");
+    let mut request = BufReader::new(&stream);
+    let head = request.by_ref().lines().map_while(Result::ok);
+    head.take_while(|line| !line.is_empty()).count();
+    let mut bodies = serde_json::Deserializer::from_reader(request).into_iter::<Value>();
+    let body = bodies.next().expect("a body").expect("it is JSON");
+    stream.write_all(b"HTTP/1.1 204 OK\r\nconnection: close\r\n\r\n").expect("the node waits");
+    body["Records"][0]["s3"]["object"]["key"].as_str().expect("a key").to_owned()
+}
+
+#[simulated]
+#[test]
+fn another_node_sends_the_events_when_their_sender_dies() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = listener.local_addr().expect("it is bound").port();
+    let mut cluster = LocalCluster::start(folder.path(), 3);
+    let bucket = format!("http://{}/data", cluster.nodes[0].s3);
+    let commands =
+        format!("echo {port} >port; s3 -X PUT {bucket}; add hook; subscribe {bucket} hook");
+    must(&cluster, folder.path(), &format!("{FUNCTIONS} {commands}; put before"));
+    assert_eq!(accept_event(&listener), "before");
+
+    let sender = sending_node(&mut cluster);
+    cluster.act("kill", sender);
+    must(&cluster, folder.path(), &format!("{FUNCTIONS} put after"));
+    // The last event before a failover may come again.
+    let mut keys = std::iter::repeat_with(|| accept_event(&listener));
+    assert_eq!(keys.find(|key| key != "before").as_deref(), Some("after"));
 }
 
 #[test]
