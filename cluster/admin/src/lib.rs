@@ -103,7 +103,7 @@ pub use providers::{
 };
 pub use report::{
     ClusterReport, GetClusterReport, GetMemberReport, MemberReport, NodeMemory, NodeProcessor,
-    ReportParts, Rollback, StandbyLag, StandbyProgress,
+    ReportParts, ReportedFinding, Rollback, StandbyLag, StandbyProgress,
 };
 pub use services::{
     DeployService, DeployServiceWith, GetCompilation, GetServiceLog, GetServiceOptions,

@@ -37,7 +37,7 @@ use std::cmp::Reverse;
 use std::fmt;
 
 use onefold_types::NodeId;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::ClusterReport;
 
@@ -54,7 +54,6 @@ pub use compat::{
 pub use delays::judge_delays;
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, judge_machine};
 pub use mounts::judge_mounts;
-pub use parts::ReportedFinding;
 pub use workers::failing_workers;
 pub use zones::{judge_tie_breaker, judge_zone_loss, judge_zones};
 
@@ -116,7 +115,7 @@ pub fn troubles(report: &ClusterReport) -> Vec<Finding> {
 }
 
 /// How soon somebody has to act.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
     /// It may be meant so.

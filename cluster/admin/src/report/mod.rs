@@ -326,7 +326,7 @@ pub struct MemberReport {
     /// Its machine. Part `health`.
     pub health: Option<Health>,
     /// What its parts have found themselves. Part `health`.
-    pub findings: Vec<crate::doctor::ReportedFinding>,
+    pub findings: Vec<ReportedFinding>,
     /// What is slow there. Part `delays`.
     pub slow: Vec<SlowPart>,
     /// What the under-replicated chunks wait for, if it leads the files. Part `delays`.
@@ -347,6 +347,16 @@ pub struct MemberReport {
 
 impl Record for MemberReport {
     const NAME: &'static str = "a node's report";
+}
+
+/// A finding of a node's part. Severity and check are given by their names, since a later release may have further ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReportedFinding {
+    pub(crate) severity: String,
+    pub(crate) check: String,
+    pub(crate) problem: String,
+    pub(crate) remedy: String,
 }
 
 /// How much memory a node has, and how much it uses.

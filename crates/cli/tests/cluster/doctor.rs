@@ -23,14 +23,15 @@ fn a_broken_link_is_named_by_its_ends_whose_workers_are_busy_with_it() {
         site.start(node, "--join $PEER1,$PEER2,$PEER3");
     }
     Order::StartOn(Machine::default()).give();
-    site.until("onefold doctor --fail-on failure");
-    site.must("onefold doctor --fail-on failure >said; absent 'broken link' said");
+    let doctor = "onefold --endpoint $PEER1 doctor --fail-on failure";
+    site.until(&format!("{doctor} >said"));
+    site.must("absent 'broken link' said");
 
     Order::Cut(Machine(2), Machine(3)).give();
     Order::Cut(Machine(3), Machine(2)).give();
     let finding = "warning *ports *node 2 has a broken link, and reaches node 3 through node 1";
-    site.until(&format!("sleep 3; (onefold doctor || :) | grep '{finding}'"));
-    site.must("(onefold status --workers || :) | grep 'relay-search *busy'");
+    site.until(&format!("sleep 3; ({doctor} || :) | grep '{finding}'"));
+    site.must("(onefold --endpoint $PEER1 status --workers || :) | grep 'relay-search *busy'");
 }
 
 #[simulated]

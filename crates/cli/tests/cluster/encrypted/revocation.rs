@@ -68,7 +68,9 @@ fn a_withdrawn_grant_key_role_or_login_ends_at_every_node() {
 #[simulated]
 #[test]
 fn a_revoked_login_of_root_does_not_come_back() {
-    let site = Site::of_three("");
+    let mut site = Site::new();
+    site.found(1, "");
+    site.add(&[2], "");
     site.must(
         "cp n2/tls/admin.pem stolen; onefold --login stolen user list
          onefold user add root --role admin | onefold --login own login
