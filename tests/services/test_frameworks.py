@@ -206,6 +206,15 @@ class Flask(AnyFramework, unittest.TestCase):
             self.assertEqual(events.read(12), b"data: tick\n\n")
         self.assertEqual(int(self.get("/count")), before + 1)
 
+    def test_a_stopped_request_may_clean_up_for_longer_than_it_may_compute(self):
+        self.get("/count")
+        self.service("set", "--compute-seconds=1")
+        self.addCleanup(self.service, "set", "--compute-seconds=30")
+        with self.open("/slow-cleanup") as spinning:
+            seen = int(spinning.read(8))
+            self.assertRaises((OSError, http.client.IncompleteRead), spinning.read)
+        self.assertEqual(int(self.get("/count")), seen + 1)
+
     def test_a_failed_start_keeps_the_old_program_with_its_memory(self):
         before = int(self.get("/count"))
         said = self.service("restart", "--lose-memory", "--unset=SECRET_KEY", succeeds=False)

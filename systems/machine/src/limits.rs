@@ -100,6 +100,10 @@ pub const HANDLER_STALL_MS_MAX: u64 = 300_000;
 /// Milliseconds for which a handler may go on after its client has left.
 pub const HANDLER_GRACE_MS: u64 = 10_000;
 
+/// Milliseconds for which a handler may compute at least while it unwinds. An interpreter that is stopped there takes
+/// no further request, and its first traceback reads and compiles sources.
+pub(crate) const UNWINDING_MS_MIN: u64 = 30_000;
+
 /// Milliseconds for which a program may sleep or compute, and still be on trial at its start.
 pub const START_SLEEP_MS_MAX: u64 = 10_000;
 

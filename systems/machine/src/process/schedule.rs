@@ -11,7 +11,7 @@ use super::guest::{Entry, Outcome};
 use super::host::Slicing;
 use crate::limits::{
     BUSY_EVENTS_MAX, HANDLER_GRACE_MS, HANDLER_STALL_MS_MAX, RETRY_TIME_FACTOR, SLICES_PER_EVENT,
-    START_SLEEP_MS_MAX,
+    START_SLEEP_MS_MAX, UNWINDING_MS_MIN,
 };
 use crate::watchdog::{fuel_for, overrun};
 
@@ -138,12 +138,16 @@ impl WasiProcess {
         used
     }
 
-    /// The budget of this try. Work that no request can be blamed for is never undone, so its time is better spent
-    /// than the memory lost.
+    /// The budget of this try. Unwinding is never undone, nor is work that no request can be blamed for. So their time
+    /// is better spent than the memory lost.
     fn extended(&self, budget: &Budget) -> Budget {
         let mut budget = budget.clone();
         if let Budget::Time { limit_ms, .. } = &mut budget {
             *limit_ms *= RETRY_TIME_FACTOR.pow(self.schedule.traps);
+            let is_handling = matches!(self.schedule.phase, Phase::Handling { .. });
+            if is_handling && self.guest.system().is_answer_stopped() {
+                *limit_ms = UNWINDING_MS_MIN.max(*limit_ms);
+            }
         }
         budget
     }

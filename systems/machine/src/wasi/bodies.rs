@@ -276,6 +276,10 @@ impl System {
         self.answer_progress() != AnswerProgress::Unsent
     }
 
+    pub(crate) fn is_answer_stopped(&self) -> bool {
+        self.answer_progress() == AnswerProgress::Stopped
+    }
+
     /// Lets writes succeed that are for a client who is gone. False if that changes nothing.
     pub(crate) fn mute_answer(&mut self, request: Number) -> bool {
         let channel = self.outside.channels.get(Peer::Client(request));
@@ -290,7 +294,7 @@ impl System {
     pub(super) fn request_state(&self) -> RequestState {
         let request = self.handles.bodies.answer.as_ref().map(|answer| answer.request);
         let channel = request.and_then(|request| self.outside.channels.get(Peer::Client(request)));
-        if self.answer_progress() == AnswerProgress::Stopped {
+        if self.is_answer_stopped() {
             RequestState::Stopped
         } else if channel.is_some_and(|channel| channel.is_gone) {
             RequestState::Left
@@ -301,7 +305,7 @@ impl System {
 
     /// Cuts off an answer that has begun, for a handler that is to unwind. False if that was tried before.
     pub(crate) fn stop_answer(&mut self, request: Number, reason: &str) -> bool {
-        if self.answer_progress() == AnswerProgress::Stopped {
+        if self.is_answer_stopped() {
             return false;
         }
         if self.request_state() == RequestState::Open {

@@ -96,6 +96,22 @@ def spin():
     return Response(pieces())
 
 
+@app.get("/slow-cleanup")
+def slow_cleanup():
+    def pieces():
+        yield next_count().ljust(8)
+        try:
+            time.sleep(0.05)
+            while True:
+                pass
+        finally:
+            end = time.monotonic() + 2
+            while time.monotonic() < end:
+                pass
+
+    return Response(pieces())
+
+
 @app.get("/fail")
 def fail():
     raise ValueError("on purpose")
