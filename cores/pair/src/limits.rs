@@ -36,6 +36,10 @@ pub const SLOWNESS_MAX: u64 = 4;
 /// Milliseconds since the store last said that the view holds, after which nothing is released.
 pub const CONTACT_MS: u64 = 2_000;
 
+/// Milliseconds without the store after which a primary gives way to its backup, if a relay may yet bridge a broken
+/// link. Finding one takes about three seconds at each end.
+pub const RELAY_WAIT_MS: u64 = 10_000;
+
 /// Milliseconds for which a primary that is begun anew from a snapshot releases nothing, since the one of
 /// before may do so for [`CONTACT_MS`]. Clocks may make twice as much of a second as others.
 pub const SILENCE_MS: u64 = 2 * CONTACT_MS;

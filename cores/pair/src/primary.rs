@@ -6,8 +6,8 @@ use bytes::Bytes;
 use onefold_types::NodeId;
 
 use crate::limits::{
-    CONTACT_MS, LAG_BYTES_MAX, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, QUIET_MS, RESEND_MS, SILENCE_MS,
-    UNRUN_BYTES_MAX,
+    CONTACT_MS, LAG_BYTES_MAX, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, QUIET_MS, RELAY_WAIT_MS,
+    RESEND_MS, SILENCE_MS, UNRUN_BYTES_MAX,
 };
 use crate::pace::Pace;
 use crate::partner::Partner;
@@ -61,6 +61,8 @@ pub struct Primary {
     asked_at: Option<u64>,
     /// Since when the store owes an answer.
     unanswered_since: Option<u64>,
+    /// See [`Self::expect_relay`].
+    expects_relay: bool,
     /// Until then a primary of before may still answer. So nothing is released, nor does anybody become a
     /// member who might take over and not know.
     silent_until: Option<u64>,
@@ -101,6 +103,7 @@ impl Primary {
             contact_at,
             asked_at: None,
             unanswered_since: None,
+            expects_relay: false,
             silent_until: None,
             hands_over: false,
             ended: false,
@@ -451,6 +454,14 @@ impl Primary {
         now.saturating_sub(self.contact_at) <= CONTACT_MS
     }
 
+    /// Says whether the backup is in another zone, and a third zone may bridge a broken link.
+    ///
+    /// The primary then waits longer for the store before it gives way. A backup that takes over is alone at first,
+    /// and a zone often fails soon after its link. A durable service has its log, and does not wait.
+    pub fn expect_relay(&mut self, is_expected: bool) {
+        self.expects_relay = is_expected && self.mode == Mode::Pair;
+    }
+
     /// Has the store asked if it was not heard of for a while. Only who has something to release needs
     /// that.
     pub fn keep_contact(&mut self, now: u64) {
@@ -458,8 +469,9 @@ impl Primary {
             self.ask(now);
         }
         let silence = self.unanswered_since.map_or(0, |since| now.saturating_sub(since));
+        let silence_max = if self.expects_relay { RELAY_WAIT_MS } else { CONTACT_MS };
         let backup = self.view.backup;
-        if silence >= CONTACT_MS
+        if silence >= silence_max
             && let Some(partner) = self.partner.as_mut().filter(|it| Some(it.node) == backup)
             && partner.may_be_warned(now)
         {

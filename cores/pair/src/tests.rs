@@ -9,8 +9,8 @@ use bytes::Bytes;
 use onefold_types::NodeId;
 
 use crate::limits::{
-    CONTACT_MS, GATHER_BYTES_MAX, GATHER_MS, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, QUIET_MS, RESEND_MS,
-    SILENCE_MS, STUCK_MS,
+    CONTACT_MS, GATHER_BYTES_MAX, GATHER_MS, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, QUIET_MS,
+    RELAY_WAIT_MS, RESEND_MS, SILENCE_MS, STUCK_MS,
 };
 use crate::{
     Backup, BackupOutput, Epoch, Held, Installed, Log, Mark, Message, Mode, Position, Primary,
@@ -296,6 +296,21 @@ fn the_word_of_an_earlier_replica_counts_for_nothing() {
     primary.tick(0);
     let is_proposed = |output: &PrimaryOutput| matches!(output, PrimaryOutput::Propose { to, .. } if to.backup.is_some());
     assert!(!primary.take_outputs().iter().any(is_proposed));
+}
+
+#[test]
+fn a_primary_without_the_store_gives_way_later_if_a_relay_may_come() {
+    let gives_way = |expects_relay, silence_ms| {
+        let (mut primary, _) = pair();
+        primary.expect_relay(expects_relay);
+        primary.keep_contact(CONTACT_MS);
+        primary.keep_contact(CONTACT_MS + silence_ms);
+        let (messages, _) = sent_by_primary(&mut primary);
+        messages.iter().any(|message| matches!(message, Message::Withdrawn { .. }))
+    };
+    assert!(gives_way(false, CONTACT_MS));
+    assert!(!gives_way(true, RELAY_WAIT_MS - 1));
+    assert!(gives_way(true, RELAY_WAIT_MS));
 }
 
 #[test]

@@ -381,6 +381,11 @@ impl Member {
         }
     }
 
+    /// See [`Primary::expect_relay`].
+    pub(crate) fn expect_relay(self: &Arc<Self>, is_expected: bool) {
+        self.as_primary(|primary, _| primary.expect_relay(is_expected));
+    }
+
     /// Has a primary ask the store even if no client waits. Without an answer it tells its backup to take
     /// over.
     pub(crate) fn keep_contact(self: &Arc<Self>) {

@@ -273,6 +273,7 @@ impl Supervisor {
         }
         if let Some(partner) = member.partner() {
             self.watched.add(partner, Duration::ZERO);
+            member.expect_relay(self.may_be_relayed(partner));
             if absent.contains(&partner) {
                 member.node_down(partner);
             }

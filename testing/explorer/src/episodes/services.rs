@@ -25,8 +25,11 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const WAITING_TIME_MAX: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Breaks the link between the zones of primary and backup, and then cuts one of the two off. No count that was
-/// answered there may come again.
+/// By then the members talk through a relay.
+const ASKING_AFTER: Duration = Duration::from_secs(6);
+
+/// Breaks the link between the zones of primary and backup, and then cuts one of the two off. Neither member may
+/// give the other up for the link alone, and no count that was answered may come again.
 pub(super) async fn part_pair(run: &mut Run) -> anyhow::Result<()> {
     // Beside a tie-breaker there is no third zone for a new backup.
     let tie_breaker = possible_tie_breaker(&run.site);
@@ -36,7 +39,8 @@ pub(super) async fn part_pair(run: &mut Run) -> anyhow::Result<()> {
     let name = run.new_name("counter");
     std::fs::write("counter.wat", COUNTER)?;
     run.must(&format!("service deploy counter.wat --name {name} --port {PORT}")).await?;
-    let mut members = until_members_are_apart(run, &name).await?;
+    let first_members = until_members_are_apart(run, &name).await?;
+    let mut members = first_members;
     members.rotate_left(run.random.random_range(0..2));
     let parted_for = Duration::from_millis(run.random.random_range(500..12_000));
     let [lost, left] = members.map(|position| &run.site.nodes[position]);
@@ -57,6 +61,12 @@ pub(super) async fn part_pair(run: &mut Run) -> anyhow::Result<()> {
     while parted_at.elapsed() < parted_for {
         counted = count(&lost_port).await.unwrap_or(counted);
         sleep(PAUSE).await;
+    }
+
+    // Shorter breaks end without a question, in whose time a member that is alone could find a backup.
+    if parted_for > ASKING_AFTER {
+        let present = until_members_are_apart(run, &name).await?;
+        ensure!(present == first_members, "{name} has failed over for a broken link");
     }
 
     note(format_args!("zone {} is cut off at the count {counted}", lost.zone()));
