@@ -3,6 +3,7 @@
 //! The program runs three times for that. The first process runs all tests side by side, the second is this test's
 //! hypervisor, and the third is its guest.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -20,6 +21,10 @@ const TRACE_VARIABLE: &str = "ONEFOLD_TRACE";
 
 /// Marks the second process.
 const HOST_VARIABLE: &str = "HYPERVISOR_HOST";
+
+/// Guests get only these variables and those that begin with `ONEFOLD_`. Others, such as a test runner's, would
+/// change the trace.
+const PASSED_VARIABLES: [&str; 3] = ["HOME", "LLVM_PROFILE_FILE", "PATH"];
 
 /// Tests are deterministic unless somebody asks for another seed.
 const SEED_DEFAULT: u64 = 1;
@@ -67,9 +72,11 @@ pub fn run_test(test: &str, seed: u64) -> Option<String> {
         onefold_untested::skip(report);
         return None;
     }
-    let replay = format!(
-        "{SEED_VARIABLE}={seed} cargo test --workspace -- --include-ignored --exact {test}"
-    );
+    let mut variables = passed_variables();
+    variables.insert(SEED_VARIABLE.to_owned(), seed.to_string());
+    let variables: String =
+        variables.iter().map(|(name, value)| format!("{name}={value:?} ")).collect();
+    let replay = format!("{variables}cargo test --workspace -- --include-ignored --exact {test}");
     assert!(output.status.success(), "{report}\n\nTo replay it: {replay}");
     // The harness would also end well if it knew no such test.
     assert!(report.contains("trace"), "{test} is not a simulated test");
@@ -78,6 +85,15 @@ pub fn run_test(test: &str, seed: u64) -> Option<String> {
     }
     println!("{report}");
     report.lines().last().map(str::to_owned)
+}
+
+fn passed_variables() -> BTreeMap<String, String> {
+    let is_passed = |name: &str| {
+        PASSED_VARIABLES.contains(&name) || name.starts_with("ONEFOLD_") && name != TRACE_VARIABLE
+    };
+    let texts = env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    texts.filter(|(name, _)| is_passed(name)).collect()
 }
 
 fn this_test(test: &str) -> Command {
@@ -109,8 +125,7 @@ pub fn host(name: &str, seed: u64, mut guest: Command) -> Result<bool, Simulatio
     let _claim = claim_empty(&folder)?;
     let output_path = folder.join("output");
     let output = File::create(&output_path)?;
-    // Finding the names of a backtrace would make the trace depend on the caller's habits.
-    guest.env_remove("RUST_BACKTRACE").env_remove(TRACE_VARIABLE);
+    guest.env_clear().envs(passed_variables());
     guest.stdin(Stdio::null()).stdout(Stdio::null()).stderr(output);
     let mut simulation = Simulation::new(seed, folder.clone());
     simulation.trace_file = env::var_os(TRACE_VARIABLE).map(Into::into);
