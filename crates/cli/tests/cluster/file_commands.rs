@@ -22,10 +22,18 @@ impl Workspace {
         printed
     }
 
-    /// What went wrong; it must be said in one line.
     fn refused(&self, arguments: &[&str], why: &str) {
+        self.fails_with(1, arguments, why);
+    }
+
+    fn misused(&self, arguments: &[&str], why: &str) {
+        self.fails_with(2, arguments, why);
+    }
+
+    /// What went wrong must be said in one line.
+    fn fails_with(&self, expected_code: i32, arguments: &[&str], why: &str) {
         let (_, error, code) = self.run(arguments);
-        assert_eq!(code, Some(1), "{arguments:?}");
+        assert_eq!(code, Some(expected_code), "{arguments:?}");
         assert!(
             error.lines().last().is_some_and(|line| line.contains(why)),
             "{arguments:?}: {error}"
@@ -114,7 +122,7 @@ fn things_go_where_cp_puts_them(workspace: &Workspace) {
     workspace.fs(&["cp", "new/a", "s3://box/up/"]);
     workspace.fs(&["cp", "s3://box/up/a", "./fetched"]);
     assert_eq!(read(&workspace.path("fetched")), "a");
-    workspace.refused(&["cp", "new/a", "new/b"], "/BUCKET");
+    workspace.misused(&["cp", "new/a", "new/b"], "/BUCKET");
     workspace.fs(&["get", "-r", "/box/copy", "tree"]);
     assert_eq!(read(&workspace.path("tree/in/deep/a")), "a");
 }
