@@ -42,6 +42,7 @@ fails cp as-eve/eve/noise as-eve/eve/third
 cp eve former
 mkdir later
 trap 'umount -l as-eve later' EXIT
-faketime -f +150d onefold --login eve fs mount --background /lab later >/dev/null 2>&1
+# faketime lasts until all that its command has started have ended.
+faketime -f +150d onefold --login eve fs mount /lab later >/dev/null 2>&1 &
 timeout 60 sh -c 'while cmp -s eve former; do sleep 1; done'
 eve fs cat /lab/eve/words | grep apple
