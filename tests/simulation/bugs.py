@@ -46,9 +46,9 @@ BUGS = {
     # A standby copies its primary's rollback.
     "standby": Bug("standby-follows-loss", 1799180240),
     # Packing stores other bytes than the files have.
-    "shifted": Bug("packing-shifts-bytes", 1),
+    "shifted": Bug("packing-shifts-bytes", 1799441014),
     # Packing notes its progress, and has stored nothing.
-    "unpacked": Bug("packing-stores-nothing", 1),
+    "unpacked": Bug("packing-stores-nothing", 1799441014),
 }
 
 
