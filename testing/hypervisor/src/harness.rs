@@ -22,9 +22,10 @@ const TRACE_VARIABLE: &str = "ONEFOLD_TRACE";
 /// Marks the second process.
 const HOST_VARIABLE: &str = "HYPERVISOR_HOST";
 
-/// Guests get only these variables and those that begin with `ONEFOLD_`. Others, such as a test runner's, would
+/// Guests get only these variables and those that begin with `ONEFOLD_TEST_`. Others, such as a test runner's, would
 /// change the trace.
-const PASSED_VARIABLES: [&str; 3] = ["HOME", "LLVM_PROFILE_FILE", "PATH"];
+const PASSED_VARIABLES: [&str; 5] =
+    ["HOME", "LLVM_PROFILE_FILE", "ONEFOLD_PLANTED", "PATH", SEED_VARIABLE];
 
 /// Tests are deterministic unless somebody asks for another seed.
 const SEED_DEFAULT: u64 = 1;
@@ -88,9 +89,8 @@ pub fn run_test(test: &str, seed: u64) -> Option<String> {
 }
 
 fn passed_variables() -> BTreeMap<String, String> {
-    let is_passed = |name: &str| {
-        PASSED_VARIABLES.contains(&name) || name.starts_with("ONEFOLD_") && name != TRACE_VARIABLE
-    };
+    let is_passed =
+        |name: &str| PASSED_VARIABLES.contains(&name) || name.starts_with("ONEFOLD_TEST_");
     let texts = env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     texts.filter(|(name, _)| is_passed(name)).collect()

@@ -138,7 +138,7 @@ fn what_was_written_over_comes_back(workspace: &Workspace) {
     workspace.fs(&["undelete", "/box/report", "--to", "before"]);
     assert_eq!(workspace.fs(&["cat", "/box/report", "/box/before"]), "ab");
     workspace.fs(&["rm", "/box/before"]);
-    workspace.refused(&["undelete", "/box/before", "--to", "/other/before"], "in /box");
+    workspace.misused(&["undelete", "/box/before", "--to", "/other/before"], "in /box");
     workspace.fs(&["undelete", "/box/before", "--to", "/box/after/"]);
     assert_eq!(workspace.fs(&["cat", "/box/after/before"]), "b");
 }
