@@ -40,7 +40,7 @@ BUGS = {
     # One unreadable block stops a backup.
     "backup": Bug("copy-stops-at-damage", 1799180235),
     # One damaged piece stops a restore.
-    "restore": Bug("restore-stops-at-damage", 1799180239),
+    "restore": Bug("restore-stops-at-damage", 1799442015),
     # A schedule prunes the last backup before a rollback.
     "retention": Bug("retention-ignores-loss", 1799180232),
     # A standby copies its primary's rollback.
