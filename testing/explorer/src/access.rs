@@ -235,9 +235,8 @@ impl Access {
     }
 
     /// The page of metrics at the node's HTTP port.
-    pub(crate) async fn read_metrics(&self, address: String) -> anyhow::Result<String> {
-        let mut port = self.s3.clone();
-        port.address = address;
+    pub(crate) async fn read_metrics(&self, number: u16) -> anyhow::Result<String> {
+        let port = self.web_port(number);
         let request = Request::get("/metrics");
         let answer =
             Connection::default().send(&port, request, Bytes::new(), ANSWER_TIMEOUT).await?;

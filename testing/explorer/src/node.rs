@@ -56,8 +56,12 @@ impl Node {
         Ok(node)
     }
 
+    pub(crate) fn port(&self, port: Port) -> u16 {
+        10_000 + 10 * self.machine.0 + port as u16
+    }
+
     pub(crate) fn address(&self, port: Port) -> String {
-        format!("127.0.0.1:{}", 10_000 + 10 * self.machine.0 + port as u16)
+        format!("127.0.0.1:{}", self.port(port))
     }
 
     pub(crate) fn zone(&self) -> u16 {

@@ -63,7 +63,7 @@ async fn write_files(run: &mut Run, bucket: &'static str) -> anyhow::Result<()> 
 async fn count_packed(site: &Site) -> anyhow::Result<u64> {
     let mut sum = 0;
     for (node, access) in site.nodes.iter().zip(site.accesses()?) {
-        let page = patiently(async || access.read_metrics(node.address(Port::Http)).await).await?;
+        let page = patiently(async || access.read_metrics(node.port(Port::Http)).await).await?;
         let line = page.lines().find(|line| line.starts_with("onefold_files_packed_total"));
         let (_, count) = line.and_then(|line| line.rsplit_once(' ')).context("no such metric")?;
         sum += count.parse::<u64>()?;

@@ -1,7 +1,7 @@
 //! The network's end of a guest's socket.
 //!
 //! Each read from a pair of Unix sockets tells the writer that it has room, which TCP does only after its buffer was
-//! full. Those wake-ups would be a third of a node's trapped calls. So small packets are only peeked at, and are
+//! full. Each such wake-up would be a trapped call. So small packets are only peeked at, and are
 //! consumed together.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -65,7 +65,7 @@ impl FarEnd {
         let peeked = &mut buffer[..std::mem::take(&mut self.peeked_bytes)];
         if !peeked.is_empty() {
             let read = rustix::net::recv(&self.file, peeked, RecvFlags::DONTWAIT);
-            read.expect("the bytes were there");
+            read.expect("peeked bytes stay until they are read, and nobody else reads this end");
         }
     }
 }
