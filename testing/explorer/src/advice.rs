@@ -172,13 +172,28 @@ async fn follow(run: &mut Run, remedy: &str) -> anyhow::Result<()> {
         for line in commands_in(&advice) {
             if line == "fs unavailable" || line == "fs check" {
                 give_up_lost_files(run).await?;
+            } else if line == "fs storage /BUCKET auto" {
+                for bucket in bucket_names(run).await? {
+                    run.ask(&line.replace("BUCKET", &bucket)).await?;
+                }
             } else if applies(run, line)? {
-                errors.push_str(&run.ask(line).await?.errors);
+                let said = run.ask(line).await?;
+                errors.push_str(&said.errors);
+                // A removal names the flag, and not the whole command.
+                if line.starts_with("node remove") && said.errors.contains("with --force") {
+                    errors.push_str(&format!("`onefold {line} --force`"));
+                }
             }
         }
         advice = errors;
     }
     Ok(())
+}
+
+/// None while the files do not answer. The advice then comes again.
+async fn bucket_names(run: &Run) -> anyhow::Result<Vec<String>> {
+    let buckets = run.site.accesses()?[0].client.files().list_buckets().await;
+    Ok(buckets.into_iter().flatten().map(|bucket| bucket.name).collect())
 }
 
 fn applies(run: &Run, line: &str) -> anyhow::Result<bool> {

@@ -24,6 +24,9 @@ const TARGET: &str = "backups";
 
 /// Long enough for a schedule that has to wait for the lock of a node that was killed.
 const SCHEDULE_TIME_MAX: Duration = Duration::from_mins(2);
+
+/// Nothing is pruned for five minutes if a rollback has set the cluster's time back by more than one.
+const PRUNING_TIME_MAX: Duration = Duration::from_mins(7);
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Makes a backup, perhaps after one that met a fault. It has all that was acknowledged before the returned moment.
@@ -129,7 +132,7 @@ pub(super) async fn retain(run: &mut Run) -> anyhow::Result<()> {
     run.allow_loss_since(snapshot.taken);
     snapshot.roll_back(run).await?;
 
-    await_backups(run, &target).await;
+    await_pruning(run, &target).await;
     let after = list(run, &target).await?;
     ensure!(after.contains(last), "{last} had what was rolled back, and only {after:?} are left");
     run.must("backup schedule remove").await.map(drop)
@@ -144,6 +147,21 @@ async fn await_backups(run: &Run, target: &str) {
         tokio::time::sleep(POLL_INTERVAL).await;
         // The target does not exist before its first backup.
         seen.extend(list(run, target).await.unwrap_or_default());
+    }
+}
+
+/// Waits until the schedule has removed a backup that it has made from now on, or cannot.
+async fn await_pruning(run: &Run, target: &str) {
+    let give_up = Instant::now() + PRUNING_TIME_MAX;
+    let former = list(run, target).await.unwrap_or_default();
+    let mut made = BTreeSet::new();
+    while Instant::now() < give_up {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let Ok(present) = list(run, target).await else { continue };
+        if made.iter().any(|name| !present.contains(name)) {
+            return;
+        }
+        made.extend(present.into_iter().filter(|name| !former.contains(name)));
     }
 }
 
