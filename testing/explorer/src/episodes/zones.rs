@@ -128,10 +128,17 @@ async fn until(run: &Run, what: &str, holds: impl Fn(&Value) -> bool) -> anyhow:
     let give_up = Instant::now() + SETTLING_TIME_MAX;
     loop {
         let said = run.site.ask("status --output json").await?;
-        if said.has_succeeded() && holds(&said.json()?) {
+        let status: Value = said.json().unwrap_or_default();
+        // The status fails for a day after a chunk was lost, even if no file needs it.
+        if (said.has_succeeded() || run.has_lost_data) && holds(&status) {
             return Ok(());
         }
-        ensure!(Instant::now() < give_up, "it never holds that {what}: {}", said.output);
+        let placement = &status["placement"];
+        ensure!(
+            Instant::now() < give_up,
+            "it never holds that {what}: {placement} {}",
+            said.errors
+        );
         sleep(LOOK_INTERVAL).await;
     }
 }
