@@ -51,12 +51,16 @@ pub(super) async fn configure(run: &mut Run) -> anyhow::Result<()> {
 pub(super) async fn undelete(run: &mut Run) -> anyhow::Result<()> {
     let bucket = any_bucket(run);
     run.pause_clients().await;
+    let removal = run.ask(&format!("fs rm --recursive /{bucket}")).await?;
     // It refuses a bucket with versions.
-    if run.ask(&format!("fs rm --recursive /{bucket}")).await?.has_succeeded() {
+    if removal.has_succeeded() {
         disturb(run).await?;
         restart_stopped(run)?;
         run.pass_time(60).await;
-        run.must(&format!("fs undelete /{bucket}")).await?;
+        // Nothing is kept of a bucket that has never had a file. If it had one, the judges miss it.
+        let is_kept = removal.errors.contains("brings it back");
+        let verb = if is_kept { "undelete" } else { "mkdir" };
+        run.must(&format!("fs {verb} /{bucket}")).await?;
     }
     run.direct_clients()
 }
