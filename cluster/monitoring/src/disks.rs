@@ -77,9 +77,9 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
 
 /// Nothing unless the cluster was forced. If that cannot be read, a disk with another id is refused and stays as it is.
 async fn cluster_ids(local: &LocalStatus) -> Option<ClusterIds> {
-    let Recovery { former, survivor, .. } =
-        Recovery::read(&local.member, Serializable).await.ok()??;
-    Some(ClusterIds { current: local.member.cluster, former, survivor })
+    let recovery = Recovery::read(&local.member, Serializable).await.ok()??;
+    let survivors = recovery.survivors();
+    Some(ClusterIds { current: local.member.cluster, former: recovery.former, survivors })
 }
 
 /// The disks of all nodes that answer.

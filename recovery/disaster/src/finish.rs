@@ -37,6 +37,9 @@ pub struct Recovery {
     pub former: Vec<ClusterId>,
     /// The node that it began with.
     pub survivor: NodeId,
+    /// The nodes that the former clusters began with, if those were forced too. Releases up to 0.4.0 do not record them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub earlier_survivors: BTreeSet<NodeId>,
     /// The other members of the former cluster.
     pub lost: BTreeSet<NodeId>,
     /// When the last command was proposed that the survivor got.
@@ -48,6 +51,11 @@ pub struct Recovery {
 }
 
 impl Recovery {
+    /// All nodes that were ever forced. Their disks go on naming a former cluster.
+    pub fn survivors(&self) -> BTreeSet<NodeId> {
+        self.earlier_survivors.iter().copied().chain([self.survivor]).collect()
+    }
+
     /// The latest one of the node's cluster, if that was ever forced.
     ///
     /// # Errors
@@ -148,9 +156,19 @@ async fn assess(
         Ok::<_, RecoveryError>((missing, revisions(&catalog, &views)?))
     })
     .await?;
+    let earlier_survivors = earlier.as_ref().map(Recovery::survivors).unwrap_or_default();
     let former = earlier.into_iter().flat_map(|it| it.former).chain([former]).collect();
     let (cluster, survivor) = (member.cluster, member.id);
-    Ok(Recovery { cluster, former, survivor, lost, newest_entry, revisions, missing })
+    Ok(Recovery {
+        cluster,
+        former,
+        survivor,
+        earlier_survivors,
+        lost,
+        newest_entry,
+        revisions,
+        missing,
+    })
 }
 
 fn revisions(

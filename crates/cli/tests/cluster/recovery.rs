@@ -361,6 +361,22 @@ fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
 
 #[simulated]
 #[test]
+fn a_cluster_that_was_forced_twice_takes_the_disk_of_its_first_survivor() {
+    let mut site = plain_three();
+    site.must(&at(1, FILL));
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+    start_ready(&mut site, 1, &format!("{FORCE} {FOUNDERS}"));
+    start_ready(&mut site, 4, "--join $PEER1");
+    site.until(&at(4, "onefold node list | grep '^ *4 .*active.*system.*default.*files'"));
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER4");
+
+    start_ready(&mut site, 4, &format!("{FORCE} --join $PEER1"));
+    site.must(&at(4, "onefold disk add 4 $PWD/n1/chunks --take-over"));
+    site.until(&at(4, IS_FILLED));
+}
+
+#[simulated]
+#[test]
 fn a_dry_run_names_keyspaces_although_system_has_no_majority() {
     let mut site = plain_three();
     site.must(&at(1, FILL));

@@ -24,23 +24,23 @@ pub struct TakeOver {
     pub forced: Option<ClusterIds>,
 }
 
-/// A cluster with several ids: the disks of the node that was forced go on naming a former one.
+/// A cluster with several ids: the disks of a node that was forced go on naming a former one.
 #[derive(Clone, Debug)]
 pub struct ClusterIds {
     /// The id that the disks of all other nodes name.
     pub current: ClusterId,
     /// The clusters that it replaces.
     pub former: Vec<ClusterId>,
-    /// The node that was forced.
-    pub survivor: NodeId,
+    /// The nodes that were forced, into this cluster or into one of those.
+    pub survivors: BTreeSet<NodeId>,
 }
 
 impl ClusterIds {
     /// The id that a folder names, if it is a disk of a node of this cluster.
     fn id_on(&self, path: &Path) -> Option<ClusterId> {
         let named = folder::cluster(path)?;
-        let is_survivors =
-            self.former.contains(&named) && folder::owner(path) == Some(self.survivor);
+        let was_forced = folder::owner(path).is_some_and(|owner| self.survivors.contains(&owner));
+        let is_survivors = was_forced && self.former.contains(&named);
         (named == self.current || is_survivors).then_some(named)
     }
 }

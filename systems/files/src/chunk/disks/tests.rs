@@ -354,7 +354,11 @@ async fn the_disk_of_a_forced_node_goes_to_a_node_that_joined_it_later() {
     let heir = Node { cluster: ClusterId(43), ..Node::within(root.path(), 4) };
     let order = |forced_node| {
         let former = vec![survivor.cluster];
-        let forced = ClusterIds { current: heir.cluster, former, survivor: NodeId(forced_node) };
+        let forced = ClusterIds {
+            current: heir.cluster,
+            former,
+            survivors: [NodeId(forced_node), NodeId(9)].into(),
+        };
         TakeOver { forced: Some(forced), ..TakeOver::default() }
     };
     let disks = heir.start(&[]).await.unwrap();
