@@ -42,7 +42,7 @@ BUGS = {
     # One damaged piece stops a restore.
     "restore": Bug("restore-stops-at-damage", 1799442015),
     # A schedule prunes the last backup before a rollback.
-    "retention": Bug("retention-ignores-loss", 1799442034),
+    "retention": Bug("retention-ignores-loss,retention-ignores-shrinking", 1799442034),
     # A standby copies its primary's rollback.
     "standby": Bug("standby-follows-loss", 1799180240),
     # Packing stores other bytes than the files have.
