@@ -5,9 +5,10 @@ mod show;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Subcommand;
 use onefold_admin::doctor::judge_zone_loss;
+use onefold_admin::words::counted;
 use onefold_admin::{Maintenance, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState};
 use onefold_client::Client;
 use onefold_node::{
@@ -30,6 +31,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// A node that is in no group is removed within this time, unless a group has no leader.
 const LAST_STEP_TIME: Duration = Duration::from_secs(10);
+
+/// If no chunk has left a node for this long, lost chunks are looked for.
+const STALL_TIME: Duration = Duration::from_secs(60);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -336,6 +340,8 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
     let mut chunks_most = 0;
     let mut answered = Instant::now();
     let mut last_in_group = Instant::now();
+    let mut last_chunks = 0;
+    let mut last_progress = Instant::now();
     loop {
         let answer = match (client.nodes().await, &others) {
             (Err(_), Some(others)) => Client::nodes(others).await,
@@ -345,6 +351,7 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
             Ok(nodes) => {
                 answered = Instant::now();
                 others = others.or_else(|| all_but(client, node, &nodes));
+                let are_all_up = nodes.iter().all(|info| info.up || !info.state.is_member());
                 let info = nodes.into_iter().find(|info| info.node == node);
                 let info = info.with_context(|| format!("node {node} is not listed any more"))?;
                 if !info.groups.is_empty() {
@@ -353,6 +360,15 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
                 let is_stuck = last_in_group.elapsed() > LAST_STEP_TIME;
                 let Some(left) = remaining_work(&info, goal, is_stuck)? else { break };
                 let chunks = info.chunks_left.unwrap_or(0);
+                // A node that is down may bring a copy back, and a forced removal waits for no chunk.
+                let may_end = !are_all_up || goal == (Goal::Removed { force: true });
+                if may_end || chunks == 0 || chunks != last_chunks {
+                    last_chunks = chunks;
+                    last_progress = Instant::now();
+                } else if last_progress.elapsed() > STALL_TIME {
+                    fail_if_lost(client, node, chunks).await?;
+                    last_progress = Instant::now();
+                }
                 chunks_most = chunks_most.max(chunks);
                 progress.rename(&format!("node {node}: {left}"));
                 progress.set(chunks_most - chunks, chunks_most);
@@ -364,6 +380,19 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     progress.finish();
+    Ok(())
+}
+
+/// Fails if the chunks that stay on a node may all be lost ones, since those are never copied.
+async fn fail_if_lost(client: &Client, node: NodeId, chunks: u64) -> anyhow::Result<()> {
+    let lost = client.files().usage().await.map_or(0, |usage| usage.chunks_unavailable);
+    ensure!(
+        lost < chunks,
+        "node {node} keeps {}, and the cluster has no intact copy of {lost}; the node goes on leaving. Bring back \
+         failed disks, or restore or remove the files that `onefold fs unavailable` lists. Chunks of removed files \
+         go when those expire. `onefold node remove {node} --force` gives them all up with the node",
+        counted(chunks, "chunk")
+    );
     Ok(())
 }
 

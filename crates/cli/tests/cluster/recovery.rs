@@ -367,12 +367,23 @@ fn a_cluster_that_was_forced_twice_takes_the_disk_of_its_first_survivor() {
     lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
     start_ready(&mut site, 1, &format!("{FORCE} {FOUNDERS}"));
     start_ready(&mut site, 4, "--join $PEER1");
-    site.until(&at(4, "onefold node list | grep '^ *4 .*active.*system.*default.*files'"));
+    site.until(&at(4, "onefold node list | grep '^ *4 .*active.*system default files team'"));
     lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER4");
 
     start_ready(&mut site, 4, &format!("{FORCE} --join $PEER1"));
     site.must(&at(4, "onefold disk add 4 $PWD/n1/chunks --take-over"));
     site.until(&at(4, IS_FILLED));
+}
+
+#[simulated]
+#[test]
+fn a_drain_that_meets_a_lost_chunk_says_so_and_ends() {
+    let site = plain_three();
+    site.must(&at(1, FILL));
+    site.must("for file in n?/chunks/*.chunk; do printf rotten | dd of=$file bs=1 seek=300000 conv=notrunc; done");
+    site.must(&at(1, "onefold fs scrub; sleep 20"));
+    site.refuses(&at(2, "onefold node drain 1"), "no intact copy of 1");
+    site.must(&at(2, "onefold node remove 1 --force"));
 }
 
 #[simulated]
