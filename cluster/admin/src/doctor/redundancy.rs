@@ -9,10 +9,13 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let warning = |problem: &str, remedy: &str| {
         Finding::new(Severity::Warning, Check::Replicas, problem.to_owned(), remedy)
     };
-    let too_wide = redundancy
-        .problems
-        .iter()
-        .map(|it| warning("new data of a bucket is not coded as it asks", it));
+    let too_wide = redundancy.problems.iter().map(|reason| {
+        let remedy = format!(
+            "{reason}. `onefold fs storage /BUCKET` shows a bucket's setting, and \
+             `onefold fs storage /BUCKET auto` changes it"
+        );
+        warning("new data of a bucket is not coded as it asks", &remedy)
+    });
     let mut found = Vec::from_iter(too_wide);
     // A chunk without any copy has its own finding. Stopping a node cannot harm it, and it may last for a day.
     let are_only_lost_ones_short = cluster.files.as_ref().is_some_and(|files| {
