@@ -3,6 +3,7 @@
 //! This operator knows which machines are gone for good, and starts nodes again as a service manager would.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -107,6 +108,7 @@ async fn follow_doctor(run: &mut Run, matters: fn(&Finding) -> bool) -> anyhow::
             if *due <= Instant::now() {
                 *due = Instant::now() + PATIENCE;
                 note(format_args!("doctor: {problem}; {remedy}"));
+                take_over_own_disk(run, problem, remedy).await?;
                 follow(run, remedy).await?;
             }
         }
@@ -162,6 +164,25 @@ async fn repair(run: &Run, position: usize, last_words: &str) -> anyhow::Result<
 /// The command lines that a message quotes, without the program's name.
 fn commands_in(message: &str) -> impl Iterator<Item = &str> {
     message.split('`').skip(1).step_by(2).filter_map(|quoted| quoted.strip_prefix("onefold "))
+}
+
+/// A forced node that was renewed is told in words to take over its own disks, which name the former cluster.
+async fn take_over_own_disk(run: &Run, problem: &str, remedy: &str) -> anyhow::Result<()> {
+    let words = Vec::from_iter(problem.split_whitespace());
+    if let ["node", id, "the", "chunk", "folder", folder, "belongs", ..] = words[..]
+        && remedy.contains("take the disk over")
+    {
+        run.ask(&take_over_command(run, id.trim_end_matches(':'), folder)).await?;
+    }
+    Ok(())
+}
+
+pub(crate) fn take_over_command(run: &Run, node: impl Display, folder: &str) -> String {
+    let line = format!("disk add {node} {folder} --take-over");
+    if !run.site.plan.is_encrypted_at_rest {
+        return line;
+    }
+    format!("{line} --former-key-file {}/{KEY_FILE}", std::env::temp_dir().display())
 }
 
 /// Runs the commands of a remedy whose conditions hold, and then those that their errors advise.

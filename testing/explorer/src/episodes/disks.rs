@@ -4,9 +4,9 @@ use rand::seq::IndexedRandom;
 
 use super::faults::disturb;
 use super::nodes::{add_node, restart_stopped};
+use crate::advice::take_over_command;
 use crate::command::{note, tool};
 use crate::load::BUCKETS;
-use crate::node::KEY_FILE;
 use crate::run::Run;
 
 /// The cluster may refuse a code that it has too few nodes for.
@@ -64,11 +64,7 @@ pub(super) async fn move_disk(run: &mut Run, folder: &str) -> anyhow::Result<()>
     let name = run.new_name("disk");
     let mounted = run.site.nodes[position].path(&name);
     tool(&format!("mv {folder} {mounted}")).await?;
-    let mut line = format!("disk add {} {mounted} --take-over", run.id(position));
-    if run.site.plan.is_encrypted_at_rest {
-        line = format!("{line} --former-key-file {}/{KEY_FILE}", std::env::temp_dir().display());
-    }
-    run.must(&line).await?;
+    run.must(&take_over_command(run, run.id(position), &mounted)).await?;
     run.site.nodes[position].disks.push(name);
     Ok(())
 }

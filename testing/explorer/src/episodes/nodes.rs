@@ -55,7 +55,9 @@ pub(super) async fn shrink(run: &mut Run) -> anyhow::Result<()> {
     run.harm.may_stop_nodes = true;
     disturb(run).await?;
     restart_stopped(run)?;
-    run.must_clumsily(&format!("node remove {id}")).await?;
+    if !leave(run, &format!("node remove {id}")).await? {
+        run.must(&format!("node remove {id} --force")).await?;
+    }
     run.site.retire(position).await?;
     run.direct_clients()
 }
@@ -78,7 +80,7 @@ pub(super) async fn drain(run: &mut Run) -> anyhow::Result<()> {
     disturb(run).await?;
     restart_stopped(run)?;
     if run.random.random() {
-        run.must_clumsily(&format!("node drain {id}")).await?;
+        leave(run, &format!("node drain {id}")).await?;
     }
     run.must_clumsily(&format!("node drain {id} --undo")).await?;
     Ok(())
@@ -124,4 +126,13 @@ pub(super) async fn unmounted(run: &mut Run) -> anyhow::Result<()> {
     run.site.nodes[position].take_ending()?;
     run.site.nodes[position].stop().await?;
     tool(&format!("rm -rf {data}; mv {data}.unmounted {data}")).await
+}
+
+/// Runs a command that waits until a node has left. Says whether it has, which a lost chunk may prevent.
+async fn leave(run: &mut Run, line: &str) -> anyhow::Result<bool> {
+    if run.has_lost_data && run.ask(line).await?.errors.contains("no intact copy") {
+        return Ok(false);
+    }
+    run.must_clumsily(line).await?;
+    Ok(true)
 }
