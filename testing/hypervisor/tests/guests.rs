@@ -1,7 +1,7 @@
 //! Small programs under the hypervisor: each test is its own guest.
 
 use std::fs::{self, File};
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, IoSliceMut, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use onefold_hypervisor::{Machine, Order, is_guest, run_test, simulated};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 const HOUR: Duration = Duration::from_hours(1);
 const HERE: Machine = Machine(0);
@@ -130,6 +131,26 @@ fn a_power_loss_keeps_what_was_synced_and_takes_some_of_the_rest() {
     contents.sort();
     contents.dedup();
     assert_eq!(contents, ["kept", "keptlate"]);
+}
+
+#[simulated]
+#[test]
+fn the_seed_decides_which_reads_find_their_bytes_in_the_page_cache() {
+    if !is_guest() {
+        return;
+    }
+    let path = std::env::temp_dir().join("cached");
+    fs::write(&path, "some bytes").unwrap();
+    let file = File::open(path).unwrap();
+    let read = |_| {
+        let mut bytes = [0; 8];
+        let count = preadv2(&file, &mut [IoSliceMut::new(&mut bytes)], 5, ReadWriteFlags::NOWAIT)?;
+        Ok(bytes[..count].to_vec())
+    };
+    let mut outcomes: Vec<Result<_, Errno>> = (0..200).map(read).collect();
+    outcomes.sort_by_key(Result::is_err);
+    outcomes.dedup();
+    assert_eq!(outcomes, [Ok(b"bytes".to_vec()), Err(Errno::AGAIN)]);
 }
 
 #[simulated]

@@ -1,4 +1,4 @@
-//! Writes to regular files, syncs, and the size of the disk.
+//! Writes to regular files, syncs, the page cache, and the size of the disk.
 
 use std::os::fd::OwnedFd;
 
@@ -16,6 +16,31 @@ const BLOCK_BYTES: u64 = 4096;
 /// Every disk has this size and is half full, whatever the real one has.
 const DISK_BYTES: u64 = 256 << 30;
 const DISK_INODES: u64 = 16 << 20;
+
+/// One read in so many finds that its bytes have left the page cache.
+const READS_PER_CACHE_MISS: u32 = 8;
+
+/// Answers a read that must not wait for the disk. The seed decides whether its bytes are cached, since the real
+/// kernel evicts other pages in each run.
+pub(super) fn read_if_cached(caller: &mut Caller<'_>) -> Answer {
+    let [_, slices, count, offset, ..] = caller.call.arguments;
+    let is_positioned = offset.cast_signed() >= 0;
+    if !is_positioned || caller.call.int(5) & libc::RWF_NOWAIT == 0 {
+        return Ok(Step::Pass);
+    }
+    if caller.world.random.random_ratio(1, READS_PER_CACHE_MISS) {
+        return Err(Errno::AGAIN);
+    }
+    let file = caller.file()?;
+    let mut total = 0;
+    for [address, length] in caller.read_slices(slices, count)? {
+        let mut bytes = vec![0; length as usize];
+        let read = rustix::io::pread(&file, &mut bytes, offset + total)?;
+        caller.guest().write(address, &bytes[..read])?;
+        total += read as u64;
+    }
+    Ok(Step::Return(total.cast_signed()))
+}
 
 pub(super) fn write_at(caller: &mut Caller<'_>) -> Answer {
     let [_, _, length, offset, ..] = caller.call.arguments;

@@ -41,6 +41,7 @@ const HANDLERS: &[(c_long, Handler)] = &[
     (libc::SYS_nanosleep, waiting::nanosleep),
     (libc::SYS_clock_nanosleep, waiting::clock_nanosleep),
     (libc::SYS_sched_yield, waiting::sched_yield),
+    (libc::SYS_preadv2, files::read_if_cached),
     (libc::SYS_pwrite64, files::write_at),
     (libc::SYS_pwritev, files::write_vectored_at),
     (libc::SYS_fdatasync, files::sync),
