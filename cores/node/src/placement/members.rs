@@ -56,22 +56,26 @@ pub(super) fn change(world: &World, view: &GroupView) -> Option<MembershipChange
     if !remove.is_empty() {
         return Some(MembershipChange { remove, ..MembershipChange::default() });
     }
-    (world.may_move && !world.placed.contains_key(&view.group)).then(|| take_vote(world, view))?
+    world.may_move.then(|| take_vote(world, view))?
 }
 
-/// In a group that is on every node, so that nobody could replace it: takes the vote from a dead node.
+/// Takes the vote from a dead node that stays a member: the group is on every node, or the node's removal waits for
+/// its chunks.
 fn take_vote(world: &World, view: &GroupView) -> Option<MembershipChange> {
     let GroupMembers { voters, joining, .. } = &view.members;
+    let is_on_every_node = !world.placed.contains_key(&view.group);
     let demote = |node: NodeId| MembershipChange { learn: [node].into(), ..Default::default() };
-    if let Some(node) = joining.iter().find(|node| world.yields_seats(**node)) {
+    if is_on_every_node && let Some(node) = joining.iter().find(|node| world.yields_seats(**node)) {
         return Some(demote(*node));
     }
     let is_staying = |node: &NodeId| world.registry.state(*node).is_some_and(NodeState::is_staying);
-    if joining.iter().any(|node| world.up.contains(node)) || !voters.iter().all(is_staying) {
+    let is_about_to_leave = |node: &NodeId| !is_staying(node) && !world.dead.contains(node);
+    if joining.iter().any(|node| world.up.contains(node)) || voters.iter().any(is_about_to_leave) {
         return None;
     }
     let is_burden = |node: &NodeId| {
         world.dead.contains(node)
+            && (is_on_every_node || !is_staying(node))
             && *node != view.leader
             && world.ready_beside(view, *node) >= VOTERS_MIN
             && keeps_majority(world, &view.members, &[*node].into())

@@ -199,6 +199,20 @@ fn a_node_keeps_its_seats_until_its_chunks_are_elsewhere() {
 }
 
 #[test]
+fn a_dead_node_loses_its_vote_while_its_removal_waits_for_chunks() {
+    let groups = vec![view(1, 1, voters(&[1, 2, 3, 4, 5])), view(16, 1, voters(&[1, 2, 3, 4]))];
+    let mut world = placing(with_groups(world(&[A, A, A, R, A]), groups), 16, &[1, 2, 3]);
+    world.may_move = true;
+    world.chunks_left.insert(NodeId(4), 1);
+    world.up = set(&[1, 2, 3]);
+    world.dead = set(&[4, 5]);
+    settle(&mut world, 10);
+    let members = |learners| GroupMembers { learners: set(learners), ..voters(&[1, 2, 3]) };
+    assert_eq!(world.groups[0].members, members(&[4, 5]));
+    assert_eq!(world.groups[1].members, members(&[4]));
+}
+
+#[test]
 fn a_leader_that_goes_or_is_drained_hands_over_to_whom_leads_least() {
     for state in [R, D] {
         let groups = vec![view(1, 1, voters(&[1, 2, 3])), view(2, 2, voters(&[1, 2, 3]))];
