@@ -166,7 +166,7 @@ fn commands_in(message: &str) -> impl Iterator<Item = &str> {
     message.split('`').skip(1).step_by(2).filter_map(|quoted| quoted.strip_prefix("onefold "))
 }
 
-/// A forced node that was renewed is told in words to take over its own disks, which name the former cluster.
+/// A forced node that was renewed is told to take over its own disks, which name the former cluster.
 async fn take_over_own_disk(run: &Run, problem: &str, remedy: &str) -> anyhow::Result<()> {
     let words = Vec::from_iter(problem.split_whitespace());
     if let ["node", id, "the", "chunk", "folder", folder, "belongs", ..] = words[..]

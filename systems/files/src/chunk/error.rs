@@ -38,9 +38,10 @@ pub enum StoreError {
     /// The folder belongs to another cluster.
     #[error(
         "the chunk folder {path} belongs to cluster {found}, and this node to {expected}; give it back \
-         to its own cluster. If --force-new-cluster made this cluster out of that one, take the disk over: \
-         that of a node which was left out, at the node that was forced. If the two differ in one digit, its label is damaged: `onefold disk remove \
-         --force` and `onefold disk add` write it anew. Empty it only if no cluster needs its chunks"
+         to its own cluster. If --force-new-cluster made this cluster out of that one, take the disk over \
+         at the node that was forced, with `onefold disk add NODE FOLDER --take-over`. If the two differ in one \
+         digit, its label is damaged: `onefold disk remove --force` and `onefold disk add` write it anew. Empty it \
+         only if no cluster needs its chunks"
     )]
     OtherCluster {
         /// The folder.
