@@ -33,7 +33,7 @@ impl Snapshot {
         let taken = Instant::now();
         for (_, folder) in &folders {
             note(format_args!("{folder} gets a snapshot"));
-            tool(&format!("cp -a --sparse=always {folder} {folder}.older")).await?;
+            copy(folder, &format!("{folder}.older")).await?;
         }
         for (position, _) in &folders {
             run.site.nodes[*position].signal(Signal::CONT)?;
@@ -66,6 +66,13 @@ impl Snapshot {
         }
         Ok(())
     }
+}
+
+/// Copies a folder in the order of its names. By itself `cp` goes by inodes, which differ between the runs of a seed.
+async fn copy(from: &str, to: &str) -> anyhow::Result<()> {
+    tool(&format!("mkdir {to}; chmod --reference={from} {to}")).await?;
+    let leaves = "find . -mindepth 1 ! -type d -o -empty | sort";
+    tool(&format!("cd {from}; {leaves} | xargs -r cp -a --parents --sparse=always -t {to}")).await
 }
 
 /// A restart begins new terms and new chunks, which a rollback then has the cluster give out a second time.
