@@ -85,6 +85,7 @@ async fn follow_doctor(run: &mut Run, matters: fn(&Finding) -> bool) -> anyhow::
     let mut pause = LOOK_PAUSE_MIN;
     let mut content_looks = 0;
     run.has_lost_data |= run.harm.may_lose_files;
+    run.has_orphans |= run.has_lost_data || run.harm.has_rolled_back;
     while content_looks < CONTENT_LOOKS {
         let were_all_running = restart_nodes(run).await?;
         tokio::time::sleep(pause).await;
@@ -93,6 +94,10 @@ async fn follow_doctor(run: &mut Run, matters: fn(&Finding) -> bool) -> anyhow::
         if run.has_lost_data && findings.iter().any(Finding::is_about_removed_files) {
             findings
                 .retain(|finding| !finding.is_about_removed_files() && !finding.is_about_damage());
+        }
+        // A damaged replica that a file needs has a second finding, that its chunk lacks a copy.
+        if run.has_orphans && findings.iter().all(Finding::is_about_damage) {
+            findings.clear();
         }
         let is_content = were_all_running && findings.is_empty();
         content_looks = if is_content { content_looks + 1 } else { 0 };

@@ -38,6 +38,8 @@ pub(crate) struct Run {
     pub(crate) harm: Harm,
     /// Whether any episode so far may have destroyed every copy of a chunk.
     pub(crate) has_lost_data: bool,
+    /// Whether the records of some chunks may be lost. Such orphans are neither repaired nor removed for a day.
+    pub(crate) has_orphans: bool,
     pub(crate) revoked: Vec<Revoked>,
     sites: u16,
     names: u32,
@@ -80,6 +82,7 @@ impl Run {
             healing_time_max: Duration::from_secs(setup.healing_seconds),
             harm: Harm::default(),
             has_lost_data: false,
+            has_orphans: false,
             revoked: Vec::new(),
             sites: 1,
             names: 0,

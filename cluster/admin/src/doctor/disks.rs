@@ -9,8 +9,8 @@ use super::{Check, Finding};
 use crate::ClusterReport;
 use crate::words::bytes;
 
-pub(super) const DAMAGE_REMEDY: &str = "they are repaired if other copies exist; restore what `onefold fs unavailable` names, and if \
-    it happens again, replace the disk";
+pub(super) const DAMAGE_REMEDY: &str = "they are repaired if other copies exist, and those that no file needs go after the \
+    undelete period; restore what `onefold fs unavailable` names, and if it happens again, replace the disk";
 
 /// The disks that are out of service, short of room, being emptied, or not disks of their own.
 pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
