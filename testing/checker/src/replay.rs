@@ -3,7 +3,7 @@
 //! Together with [`order`](crate::order) this is strict serializability: the revisions are the
 //! order, each answer is the one that this order gives, and real time agrees with it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use onefold_types::Revision;
 
@@ -44,6 +44,9 @@ pub(crate) fn replay(
     found: &mut Findings,
 ) -> Result<Replayed, Unjudged> {
     let mut replay = Replay::new(history, first_seen)?;
+    for (_, events) in event_log.between(history.begin.next(), history.end) {
+        replay.rule_out_writers(events);
+    }
     replay.judge_reads(history.begin, found);
     for (revision, events) in event_log.between(history.begin.next(), history.end) {
         replay.explain(revision, events, found);
@@ -80,8 +83,10 @@ struct Replay<'a> {
     reads: BTreeMap<Revision, Vec<&'a Operation>>,
     /// Who writes which value.
     writers: HashMap<&'a str, usize>,
-    /// Operations with unknown outcomes that may delete something, in the order of their calls.
-    deleters: Vec<usize>,
+    /// Operations with unknown outcomes that may have made a revision which only deletes.
+    deleters: BTreeSet<usize>,
+    /// Which of those could have made each such revision.
+    causes: BTreeMap<Revision, Vec<usize>>,
     /// The revision of each operation that history shows.
     executed: BTreeMap<usize, Revision>,
     lease_ends: Vec<LeaseEnd>,
@@ -92,11 +97,11 @@ impl<'a> Replay<'a> {
         let mut owners: BTreeMap<Revision, Vec<&Operation>> = BTreeMap::new();
         let mut reads: BTreeMap<Revision, Vec<&Operation>> = BTreeMap::new();
         let mut writers = HashMap::new();
-        let mut deleters = Vec::new();
+        let mut deleters = BTreeSet::new();
         for (place, operation) in history.operations.iter().enumerate() {
             note_values(&operation.action, place, &mut writers)?;
             if operation.is_unknown() && deletes(&operation.action) {
-                deleters.push(place);
+                deleters.insert(place);
             }
             let Some((revision, answer)) = operation.answered() else { continue };
             if !operation.is_about_keys() {
@@ -119,7 +124,6 @@ impl<'a> Replay<'a> {
             }
             reads.entry(at).or_default().push(operation);
         }
-        deleters.sort_by_key(|&place| history.operations[place].called);
         Ok(Self {
             operations: &history.operations,
             first_seen,
@@ -128,9 +132,19 @@ impl<'a> Replay<'a> {
             reads,
             writers,
             deleters,
+            causes: BTreeMap::new(),
             executed: BTreeMap::new(),
             lease_ends: Vec::new(),
         })
+    }
+
+    /// A transaction whose value is in a revision has made that one, even if its other branch fits an earlier deletion.
+    fn rule_out_writers(&mut self, events: &Events) {
+        for record in events.values().filter_map(|event| event.record.as_ref()) {
+            if let Some(place) = self.writers.get(record.value.as_str()) {
+                self.deleters.remove(place);
+            }
+        }
     }
 
     /// Compares answers that wrote nothing with the state at their revision.
@@ -258,33 +272,49 @@ impl<'a> Replay<'a> {
         let lease = leases.first().copied().filter(|lease| *lease > 0);
         let lease = lease.filter(|lease| leases.iter().all(|other| other == lease));
         let attached = lease.and_then(|lease| self.state.attached(lease));
-        let place = self.deleters.iter().position(|&place| {
-            let operation = &self.operations[place];
+        let is_cause = |place: &usize| {
+            let operation = &self.operations[*place];
             self.does(operation, revision, events)
                 && self.first_seen.known_before(operation.called) < revision
-        });
+        };
+        let causes = Vec::from_iter(self.deleters.iter().copied().filter(is_cause));
         if let (Some(lease), Some(attached)) = (lease, attached)
             && attached.iter().eq(events.keys())
         {
             // Where a deletion may have done the same, nobody knows which of them it was.
-            if place.is_none() {
+            if causes.is_empty() {
                 self.lease_ends.push(LeaseEnd { lease, revision });
             }
             return;
         }
-        if let Some(place) = place {
-            self.executed.insert(self.deleters.remove(place), revision);
+        let attached_count = attached.map(|keys| keys.len());
+        self.causes.insert(revision, causes);
+        if self.match_cause(revision, &mut BTreeSet::new()) {
             return;
         }
-        let (promise, what) = match (lease, attached) {
-            (Some(lease), Some(attached)) => {
-                let keys = attached.len();
+        let (promise, what) = match (lease, attached_count) {
+            (Some(lease), Some(keys)) => {
                 let what = format!("revision {revision} takes some of the {keys} keys of {lease}");
                 (Guarantee::LeaseAtomic, what)
             }
             _ => (Guarantee::Caused, format!("nobody asked for what revision {revision} deletes")),
         };
         found.add(Violation::new(promise, what).showing(describe(events)));
+    }
+
+    /// Gives a deletion a cause of its own, by an augmenting path: it may take that of a deletion which has another.
+    fn match_cause(&mut self, revision: Revision, tried: &mut BTreeSet<usize>) -> bool {
+        for place in self.causes[&revision].clone() {
+            if !tried.insert(place) {
+                continue;
+            }
+            let holder = self.executed.get(&place).copied();
+            if holder.is_none_or(|holder| self.match_cause(holder, tried)) {
+                self.executed.insert(place, revision);
+                return true;
+            }
+        }
+        false
     }
 }
 

@@ -5,7 +5,7 @@ use onefold_types::Revision;
 use super::fixture::{Story, answered_value, put};
 use super::{assert_broken, good};
 use crate::Guarantee;
-use crate::history::{Accounts, Action, Answer, Outcome, Refusal, Span};
+use crate::history::{Accounts, Action, Answer, Compare, Outcome, Refusal, Span};
 
 #[test]
 fn a_stale_read_is_not_linearizable_and_not_in_real_time() {
@@ -139,14 +139,53 @@ fn what_nobody_asked_for_is_found() {
 fn a_deletion_whose_answer_was_lost_explains_what_vanished() {
     let mut story = Story::new();
     story.put("k", "a");
-    story.act_unknown(Action::Delete { span: Span::key("k"), previous: false }, true);
+    story.act_unknown(delete("k"), true);
     assert_broken(&story, &[]);
     // But not what had vanished before it was asked for.
     let mut story = Story::new();
     story.put("k", "a");
     story.vanish("k");
     story.get("other");
-    story.act_unknown(Action::Delete { span: Span::key("k"), previous: false }, false);
+    story.act_unknown(delete("k"), false);
+    assert_broken(&story, &[Guarantee::Caused]);
+}
+
+fn delete(key: &str) -> Action {
+    Action::Delete { span: Span::key(key), previous: false }
+}
+
+#[test]
+fn a_transaction_that_wrote_is_not_taken_for_an_earlier_deletion() {
+    let mut story = Story::new();
+    story.put("k", "a");
+    let delete_or_put = Action::Txn {
+        compares: vec![Compare::Value { key: "k".to_owned(), value: "a".to_owned() }],
+        success: vec![delete("k")],
+        failure: vec![put("other", "b", 0, false)],
+    };
+    story.act_unknown(delete_or_put, false);
+    let deletion = story.act_unknown(delete("k"), true);
+    story.appear("other", "b");
+    assert_broken(&story, &[]);
+    story.operation(deletion).action = delete("none");
+    assert_broken(&story, &[Guarantee::Caused]);
+}
+
+#[test]
+fn each_deletion_gets_a_lost_answer_of_its_own() {
+    let mut story = Story::new();
+    story.put("j", "a");
+    let delete_both = Action::Txn {
+        compares: Vec::new(),
+        success: vec![delete("j"), delete("k")],
+        failure: Vec::new(),
+    };
+    story.act_unknown(delete_both, false);
+    let deletion = story.act_unknown(delete("j"), true);
+    story.put("k", "b");
+    story.vanish("k");
+    assert_broken(&story, &[]);
+    story.operation(deletion).action = delete("none");
     assert_broken(&story, &[Guarantee::Caused]);
 }
 
