@@ -28,6 +28,8 @@ pub struct Expired {
     pub removable: Vec<BackupName>,
     /// The backups that stay, since they may have the last copy of something.
     pub held: Vec<Held>,
+    /// Those of them that need a note, by which they are still held when the cluster has grown again.
+    unnoted: Vec<BackupName>,
 }
 
 impl Expired {
@@ -99,9 +101,7 @@ impl Repository {
         let mut expired = Expired::default();
         if let Some(retention) = retention {
             let others = others.into_iter().map(readable).collect::<Result<Vec<_>, _>>()?;
-            let (kept, not_kept) = split(retention, others);
-            expired = Expired::sort_out(&kept, &not_kept, &self.names(HELD).await?);
-            self.hold_beside_damage(&mut expired, &kept).await?;
+            expired = self.apply_retention(retention, others).await?;
         }
         expired.removable.extend(gone);
         expired.removable.sort_unstable();
@@ -118,30 +118,51 @@ impl Repository {
     }
 
     /// Prunes by a retention while nobody watches, after the backup `made`. Answers the expired backups that stay.
-    /// Among them is one that has more than twice the files or keys of any that the retention keeps.
     pub(crate) async fn prune_unattended(
         &self,
         retention: Retention,
         made: BackupName,
     ) -> Result<Vec<Held>, Error> {
-        let backups = self.backups().await?.into_iter().map(readable);
-        let (kept, expired) = split(retention, backups.collect::<Result<_, _>>()?);
+        let expired = self.expired(Some(retention), &[]).await?;
+        self.note_holds(&expired).await?;
+        self.prune_beside(expired.removable, Some(made)).await?;
+        Ok(expired.held)
+    }
+
+    /// Makes the holds last that a retention has found.
+    ///
+    /// # Errors
+    /// When the target fails.
+    pub async fn note_holds(&self, expired: &Expired) -> Result<(), Error> {
+        for name in &expired.unnoted {
+            self.put(&format!("{HELD}/{name}"), Bytes::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// Among the held backups is one that has more than twice the files or keys of any that the retention keeps.
+    async fn apply_retention(
+        &self,
+        retention: Retention,
+        backups: Vec<Backup>,
+    ) -> Result<Expired, Error> {
+        let (kept, not_kept) = split(retention, backups);
         let mut before_shrinking = self.names(HELD).await?;
-        for at in retention::last_before_loss(&images(&expired), &images(&kept)) {
-            let name = expired[at].name;
+        let mut unnoted = Vec::new();
+        for at in retention::last_before_loss(&images(&not_kept), &images(&kept)) {
+            let name = not_kept[at].name;
             if before_shrinking.contains(&name) {
                 continue;
             }
-            // The note keeps the backup when the cluster has grown again.
             if before_shrinking.len() < SHRINKINGS_MAX {
-                self.put(&format!("{HELD}/{name}"), Bytes::new()).await?;
+                unnoted.push(name);
             }
             before_shrinking.push(name);
         }
-        let mut expired = Expired::sort_out(&kept, &expired, &before_shrinking);
+        let mut expired = Expired::sort_out(&kept, &not_kept, &before_shrinking);
+        expired.unnoted = unnoted;
         self.hold_beside_damage(&mut expired, &kept).await?;
-        self.prune_beside(expired.removable, Some(made)).await?;
-        Ok(expired.held)
+        Ok(expired)
     }
 
     /// A damaged backup pushes out no other one.

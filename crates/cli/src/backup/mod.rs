@@ -305,8 +305,11 @@ async fn prune(
     format: Format,
 ) -> anyhow::Result<()> {
     let (repository, target) = (place.open().await?, || place.target.to_string());
-    let Expired { removable: removed, held } =
-        repository.expired(retention, named).await.with_context(target)?;
+    let expired = repository.expired(retention, named).await.with_context(target)?;
+    if !is_dry_run {
+        repository.note_holds(&expired).await.with_context(target)?;
+    }
+    let Expired { removable: removed, held, .. } = expired;
     let verb = if is_dry_run { "would remove" } else { "removed" };
     let mut text: String = removed.iter().map(|name| format!("{verb} {name}\n")).collect();
     for held in &held {

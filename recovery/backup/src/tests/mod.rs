@@ -192,7 +192,7 @@ const KEEP_TWO: onefold_admin::Retention =
     onefold_admin::Retention { last: 2, daily: 0, weekly: 0, monthly: 0 };
 
 #[tokio::test]
-async fn a_schedule_keeps_the_last_backup_before_the_cluster_lost_most_files() {
+async fn a_retention_keeps_the_last_backup_before_the_cluster_lost_most_files() {
     let (_, repository) = repository().await;
     let mut names = Vec::new();
     let mut held = Vec::new();
@@ -201,7 +201,9 @@ async fn a_schedule_keeps_the_last_backup_before_the_cluster_lost_most_files() {
         files.manifest.buckets[0].files = count;
         let made = create(&repository, &files).await.expect("a backup").name;
         names.push(made);
+        let by_hand = repository.expired(Some(KEEP_TWO), &[]).await.expect("it is sorted out");
         let staying = repository.prune_unattended(KEEP_TWO, made).await.expect("it is pruned");
+        assert_eq!(by_hand.held, staying);
         held.push(Vec::from_iter(staying.iter().map(|held| held.name)));
         assert_eq!(whole(&repository).await.len(), names.len().min(2) + held[held.len() - 1].len());
     }
