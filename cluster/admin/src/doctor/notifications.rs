@@ -30,7 +30,7 @@ fn judge_delay(status: &DeliveryStatus) -> Option<Finding> {
         format!("the webhook {webhook} is {} behind the bucket {bucket}", duration(seconds));
     if let Some(error) = &status.error {
         let remedy = format!(
-            "repair the receiver, or give that event up with `onefold s3 webhook skip {webhook} {bucket}`"
+            "repair the receiver; if it refuses only this record, give that up with `onefold s3 webhook skip {webhook} {bucket}`"
         );
         return finding(format!("{behind}: {error}"), &remedy);
     }

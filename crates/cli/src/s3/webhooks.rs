@@ -115,7 +115,7 @@ pub async fn run(command: WebhookCommand, client: &Client, format: Format) -> an
             skip.bucket = bucket.trim_matches('/').to_owned();
             skip.all = all;
             client.skip_events(&skip).await?;
-            let text = if all { "skipped all events that waited" } else { "skipped one event" };
+            let text = if all { "skipped all events that waited" } else { "skipped one record" };
             print_outcome(format, &skip, text)
         }
     }
