@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use onefold_files::journal::{ChangeCursor, ChangesRequest, ReaderInfo, ReaderStep, WAIT_MAX};
 use onefold_files::{BucketSetting, FileSystem, FilesError, LocalFiles, VersionedFiles};
+use onefold_kv::KvError;
+use onefold_membership::Membership;
 use onefold_notifications::{Checkpoint, Delivery, GAP_EVENT, GapCause, Gaps, Rules, Step};
+use onefold_records::{Consistency, schema};
 use onefold_s3::{events_body, gap_body};
 use onefold_transport::RemoteError;
 use onefold_types::retry::RetryPolicy;
@@ -22,6 +25,7 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What all senders of a node share.
 pub(crate) struct Shared {
+    pub(crate) member: Arc<Membership>,
     pub(crate) files: LocalFiles,
     pub(crate) targets: Arc<Targets>,
     pub(crate) sent_events: AtomicU64,
@@ -47,6 +51,8 @@ enum Error {
     Files(#[from] FilesError),
     #[error(transparent)]
     Rules(#[from] TaggedError),
+    #[error(transparent)]
+    Records(#[from] KvError),
     #[error("the bucket no longer names the webhook")]
     Unsubscribed,
     #[error("no event of that bucket is held up; see `onefold s3 webhook status`")]
@@ -130,6 +136,10 @@ impl Sender {
         let step = self.delivery.next(&self.rules, batch_max, may_announce);
         let (body, events) = match &step {
             Step::Read(from) => return self.read(from).await,
+            _ if self.is_standby().await? => {
+                self.delivery.give_way();
+                return Ok(());
+            }
             Step::Announce(cause) => (self.announcement(*cause), &[][..]),
             Step::Send(events) => (events_body(&self.bucket, events), &events[..]),
         };
@@ -148,6 +158,21 @@ impl Sender {
         // A webhook that was added or repaired is tried at once.
         let _ = timeout(self.delivery.fail(), changed_targets).await;
         Ok(())
+    }
+
+    /// A primary is closed too while its standby lags, and has to send its events all the same.
+    async fn is_standby(&self) -> Result<bool, Error> {
+        match self.shared.files.check_open().await {
+            Ok(()) => Ok(false),
+            Err(error) if error.is_closed() => {
+                let order = schema::STANDBY_ORDER.of::<serde_json::Value>();
+                Ok(order
+                    .get(&self.shared.member.system, Consistency::Linearizable)
+                    .await?
+                    .is_some())
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn announcement(&self, cause: GapCause) -> String {

@@ -64,7 +64,6 @@ struct SenderHandle {
 
 /// One node's part in delivering events.
 pub struct Webhooks {
-    member: Arc<Membership>,
     shared: Arc<Shared>,
     /// By webhook and bucket.
     senders: Mutex<BTreeMap<(String, String), SenderHandle>>,
@@ -83,12 +82,13 @@ impl Webhooks {
     /// Sends nothing until its workers run.
     pub fn new(member: Arc<Membership>, files: LocalFiles) -> Self {
         let shared = Shared {
-            files,
             targets: Arc::new(Targets::new(member.clone())),
+            member,
+            files,
             sent_events: AtomicU64::new(0),
             failed_requests: AtomicU64::new(0),
         };
-        Self { member, shared: Arc::new(shared), senders: Mutex::default() }
+        Self { shared: Arc::new(shared), senders: Mutex::default() }
     }
 
     /// The webhooks of the cluster.
@@ -133,11 +133,12 @@ impl Webhooks {
         if let Some(outcome) = self.skip_here(skip).await {
             return outcome;
         }
-        let registry = self.member.registry.get();
+        let registry = self.shared.member.registry.get();
         let mut others: Vec<NodeId> = registry.members().map(|record| record.id).collect();
-        others.retain(|node| *node != self.member.id);
+        others.retain(|node| *node != self.shared.member.id);
         let request = Tagged::new(skip);
-        let ask = |node, time_left| self.member.peers.ask::<SkipHere>(node, &request, time_left);
+        let ask =
+            |node, time_left| self.shared.member.peers.ask::<SkipHere>(node, &request, time_left);
         for (_, answer) in ask_each(others, SKIP_TIMEOUT, ask).await {
             if let Ok(Some(outcome)) = answer {
                 return outcome;
@@ -172,7 +173,7 @@ impl Webhooks {
             let mut status = DeliveryStatus::default();
             status.webhook.clone_from(webhook);
             status.bucket.clone_from(bucket);
-            status.node = self.member.id;
+            status.node = self.shared.member.id;
             status.is_webhook_missing = self.shared.targets.find(webhook, bucket).is_none();
             status.backlog = handle.reader.rows_behind;
             status.lag_seconds = handle.reader.oldest_unread.map_or(0, age_seconds);

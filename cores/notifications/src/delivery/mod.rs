@@ -218,6 +218,13 @@ impl Delivery {
         true
     }
 
+    /// The cluster has become a standby, so the changes that were read are given up. The new primary has announced a
+    /// gap for them, and after that their sequencers would outrank those of later events.
+    pub fn give_way(&mut self) {
+        self.changes.clear();
+        self.owe(GapCause::Restored);
+    }
+
     fn owe(&mut self, cause: GapCause) {
         self.progress.gaps.owed = self.progress.gaps.owed.max(Some(cause));
     }

@@ -101,8 +101,8 @@ fn move_bucket(cluster: &mut LocalCluster) {
     });
 }
 
-/// Accepts one request, and returns the key of its first record.
-fn accept_event(listener: &TcpListener) -> String {
+/// Accepts one request, and returns its first record.
+fn accept_record(listener: &TcpListener) -> Value {
     let (mut stream, _) = listener.accept().expect("a node connects");
     let mut request = BufReader::new(&stream);
     let head = request.by_ref().lines().map_while(Result::ok);
@@ -110,7 +110,11 @@ fn accept_event(listener: &TcpListener) -> String {
     let mut bodies = serde_json::Deserializer::from_reader(request).into_iter::<Value>();
     let body = bodies.next().expect("a body").expect("it is JSON");
     stream.write_all(b"HTTP/1.1 204 OK\r\nconnection: close\r\n\r\n").expect("the node waits");
-    body["Records"][0]["s3"]["object"]["key"].as_str().expect("a key").to_owned()
+    body["Records"][0].clone()
+}
+
+fn accept_event(listener: &TcpListener) -> String {
+    accept_record(listener)["s3"]["object"]["key"].as_str().expect("a key").to_owned()
 }
 
 #[simulated]
@@ -298,6 +302,33 @@ fn copies_of_a_cluster_send_nothing_of_what_they_have_loaded() {
     assert!(receiver.got("standby").is_empty());
     receiver.run(&standby, "onefold standby promote --force; put promoted");
     receiver.expect(&mut standby, "standby", &["onefold:Gap restored", "promoted"]);
+}
+
+#[simulated]
+#[test]
+fn a_primary_that_gives_way_sends_none_of_its_backlog() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
+    let here = folders[0].path();
+    let [mut first, mut second] =
+        folders.each_ref().map(|folder| LocalCluster::start(folder.path(), 1));
+    let port = first.base_port() + 60;
+    let bucket = format!("http://{}/data", first.nodes[0].s3);
+    let commands =
+        format!("echo {port} >port; s3 -X PUT {bucket}; add hook; subscribe {bucket} hook");
+    must(&first, here, &format!("{FUNCTIONS} {commands}; put unsent"));
+    must(&second, here, &follow(&first, ""));
+    caught_up(&mut second, here);
+
+    must(&second, here, "onefold standby switch");
+    until(&mut first, here, "onefold status | grep 'webhooks: 1, backlog 0'");
+    let listener = TcpListener::bind(("127.0.0.1", port)).expect("the port is free");
+    caught_up(&mut first, here);
+    must(&first, here, &format!("{FUNCTIONS} onefold standby switch; put later"));
+    assert_eq!(accept_record(&listener)["gapCause"], "restored");
+    assert_eq!(accept_event(&listener), "later");
 }
 
 #[test]
