@@ -44,11 +44,19 @@ pub async fn expire(
         let _busy = worker.busy();
         let sweeping = sweep(&*files, 0, PAGE_PAUSE);
         let Some(swept) = shutdown.run_until_cancelled(sweeping).await else { return };
-        worker.record(&swept);
         match swept {
-            Ok(0) => {}
-            Ok(removed) => tracing::info!(removed, "what had expired was removed"),
-            Err(error) => tracing::warn!(%error, "what has expired could not be removed"),
+            Ok(0) => worker.recover(),
+            Ok(removed) => {
+                worker.recover();
+                tracing::info!(removed, "what had expired was removed");
+            }
+            Err(error) => {
+                // Operators see a worker's error, and may not know the names of buckets.
+                worker.fail(
+                    &"some of what has expired could not be removed; the node's log says why",
+                );
+                tracing::warn!(%error, "what has expired could not be removed");
+            }
         }
     }
 }
@@ -57,33 +65,41 @@ pub async fn expire(
 /// versions and uploads went.
 ///
 /// # Errors
-/// The first that a page meets; the next sweep begins anew.
+/// The first that a bucket meets. The other buckets are swept all the same.
 pub async fn sweep(
     files: &dyn VersionedFiles,
     ahead_ms: u64,
     pause: Duration,
 ) -> Result<u64, FilesError> {
     let mut removed = 0;
+    let mut first_error = None;
     for bucket in files.list_buckets().await? {
-        let kept = match files.setting(&bucket.name, Setting::Lifecycle).await {
-            Ok(kept) => kept,
+        match sweep_bucket(files, &bucket.name, ahead_ms, pause).await {
+            Ok(count) => removed += count,
             // It was deleted meanwhile.
-            Err(FilesError::NoSuchBucket { .. }) => continue,
-            Err(error) => return Err(error),
-        };
-        let Some(bytes) = kept else { continue };
-        match serde_json::from_slice::<Rules>(&bytes) {
-            Ok(rules) => {
-                let bucket =
-                    Bucket { files, name: &bucket.name, stored: bytes, rules, ahead_ms, pause };
-                removed += bucket.sweep_versions().await? + bucket.sweep_uploads().await?;
-            }
-            Err(error) => {
-                tracing::warn!(bucket = bucket.name, %error, "the lifecycle rules are damaged");
-            }
+            Err(FilesError::NoSuchBucket { .. }) => {}
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Ok(removed)
+    first_error.map_or(Ok(removed), Err)
+}
+
+async fn sweep_bucket(
+    files: &dyn VersionedFiles,
+    name: &str,
+    ahead_ms: u64,
+    pause: Duration,
+) -> Result<u64, FilesError> {
+    let Some(stored) = files.setting(name, Setting::Lifecycle).await? else { return Ok(0) };
+    let rules = match serde_json::from_slice(&stored) {
+        Ok(rules) => rules,
+        Err(error) => {
+            tracing::warn!(bucket = name, %error, "the lifecycle rules are damaged");
+            return Ok(0);
+        }
+    };
+    let bucket = Bucket { files, name, stored, rules, ahead_ms, pause };
+    Ok(bucket.sweep_versions().await? + bucket.sweep_uploads().await?)
 }
 
 struct Bucket<'a> {

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use onefold_files::limits::PAGE_ENTRIES_MAX;
 use onefold_files::mount::mode;
 
 use crate::client::{Client, Request};
@@ -20,6 +21,31 @@ async fn sweep(server: &Server, days: u64) -> u64 {
 
 async fn keys(client: &Client) -> Vec<String> {
     client.get("/bucket?list-type=2").await.all("Key")
+}
+
+#[tokio::test]
+async fn a_bucket_that_is_removed_during_a_sweep_does_not_end_it() {
+    let (server, client) = Server::start_with_bucket().await;
+    let rules = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><Prefix/></Filter>\
+                 <Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration></Rule></LifecycleConfiguration>";
+    client.put("/later", b"").await;
+    client.put("/later/expired", b"").await;
+    for bucket in ["bucket", "later"] {
+        assert_eq!(client.put(&format!("/{bucket}?lifecycle"), rules.as_bytes()).await.status, 200);
+    }
+    for number in 0..=PAGE_ENTRIES_MAX {
+        client.put(&format!("/bucket/{number}"), b"").await;
+    }
+    let remove_after_first_page = async {
+        while keys(&client).await.len() > 2 {}
+        for key in keys(&client).await {
+            client.delete(&format!("/bucket/{key}")).await;
+        }
+        assert_eq!(client.delete("/bucket").await.status, 204);
+    };
+    let sweeping = onefold_s3::sweep(&*server.files, 0, Duration::from_secs(1));
+    tokio::join!(sweeping, remove_after_first_page).0.unwrap();
+    assert_eq!(client.head("/later/expired").await.status, 404);
 }
 
 #[tokio::test]
