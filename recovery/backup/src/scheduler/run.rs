@@ -36,9 +36,12 @@ pub(super) async fn when_due(scheduler: &Scheduler, worker: &Worker) {
             worker.recover();
             continue;
         };
-        if is_due(member, &schedule)
-            && let Err(error) = claim_and_run(scheduler, worker).await
-        {
+        if !is_due(member, &schedule) {
+            // A schedule that was set anew has no failure.
+            if schedule.last_failure.is_none() && schedule.running_on.is_none() {
+                worker.recover();
+            }
+        } else if let Err(error) = claim_and_run(scheduler, worker).await {
             worker.fail(&error);
             tracing::warn!("the scheduled backup has to wait: {error}");
             sleep(LEASE).await;
