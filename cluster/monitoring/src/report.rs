@@ -23,6 +23,7 @@ use onefold_part::Part;
 use onefold_records::Consistency;
 use onefold_s3::Traffic;
 use onefold_security::AccessControl;
+use onefold_standby::SecondPrimary;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
 use onefold_types::tagged::Tagged;
 use onefold_types::{NodeId, RECOVERED_PREFIX};
@@ -218,7 +219,11 @@ impl Reporter {
                 names.filter(|name| name.starts_with(RECOVERED_PREFIX)).count() as u64;
             report.standby = standby.flatten();
             report.standby_lags = standby_lags.unwrap_or_default();
-            report.second_primary = second_primary.flatten();
+            match second_primary.flatten() {
+                Some(SecondPrimary::Former(cluster)) => report.second_primary = Some(cluster),
+                Some(SecondPrimary::Successor(cluster)) => report.successor = Some(cluster),
+                None => {}
+            }
         }
         if parts.delays {
             report.delays = Some(delays(&report.nodes, is_paused == Some(true)));

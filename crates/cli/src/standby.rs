@@ -360,9 +360,11 @@ fn promotion(promotion: &Promotion) -> Vec<String> {
 }
 
 async fn missing(old: &Link, cluster: &Cluster, format: Format) -> anyhow::Result<()> {
-    let promotion = current_status(cluster).await?.promotion.filter(|it| it.from == old.cluster);
-    let promotion = promotion
-        .context("this cluster has not taken that one's place; ask the one that was promoted")?;
+    let own = current_status(cluster).await?;
+    let has_succeeded = own.has_succeeded(&old.reach()?.ask::<GetStandby>(&()).await?);
+    let promotion = own.promotion.filter(|_| has_succeeded).context(
+        "this cluster has not taken that one's place; ask the one that was promoted last",
+    )?;
     let old = Image::take(&old.reach()?).await?;
     let new = Image::take(cluster).await?;
     ensure!(

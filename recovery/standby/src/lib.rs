@@ -30,6 +30,7 @@ pub mod propagation;
 mod server;
 mod site;
 mod stage;
+mod succession;
 mod survey;
 
 use std::time::Duration;
@@ -37,7 +38,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 pub use mark::standbys_not_upgraded;
-pub use server::StandbyServer;
+pub use server::{SecondPrimary, StandbyServer};
 pub use site::{current_status, status};
 
 /// How often the records are read.

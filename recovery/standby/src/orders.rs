@@ -14,7 +14,9 @@ use crate::api::{
     Following, GetStandby, INTERVAL_MS_MIN, Link, Phase, STANDBYS_MAX, Standby, Status,
 };
 use crate::deadlock::Newer;
-use crate::site::{FORMER, ORDER, Order, STANDBYS, STATE, STOPPED, Site, State, Wish, change, now};
+use crate::site::{
+    FORMER, ORDER, Order, STANDBYS, STATE, STOPPED, Site, State, Wish, change, now, status,
+};
 
 /// How long the other site may take to say how it is.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,10 +72,12 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
         return refused("that cluster is a standby itself; follow its primary, or promote it");
     }
     if let Some(data) = image.data().filter(|_| same.is_none() && !following.overwrites) {
-        let has_succeeded =
-            other.promotion.is_some_and(|promotion| promotion.from == image.manifest().cluster);
-        let advice = if has_succeeded {
+        let own = status(image.manifest().cluster, cluster.system()).await?;
+        let advice = if other.has_succeeded(&own) {
             "see `onefold standby missing` there"
+        } else if own.has_succeeded(&other) {
+            "it has taken that one's place, so have that one follow it instead; or first save it with `onefold backup \
+             create` here"
         } else {
             "first save it with `onefold backup create` here"
         };

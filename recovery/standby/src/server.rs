@@ -31,6 +31,15 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// A former primary is often gone for good, and holds up each `doctor` for this long.
 const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(1500);
 
+/// Another cluster that takes writes, although only one of the two should.
+#[derive(Clone, Copy, Debug)]
+pub enum SecondPrimary {
+    /// This cluster has taken its place.
+    Former(ClusterId),
+    /// It has taken its place back from this cluster.
+    Successor(ClusterId),
+}
+
 /// A node's part in replication between two sites.
 pub struct StandbyServer {
     member: Arc<Membership>,
@@ -63,13 +72,13 @@ impl StandbyServer {
     }
 
     /// The cluster whose place this one has taken, if that takes writes too. It does when it returns after a
-    /// promotion, or is rolled back to before a switch.
+    /// promotion, is rolled back to before a switch, or was promoted while this one was away.
     ///
     /// # Errors
     /// When no replica of the system group answers, or the other cluster refuses the call.
-    pub async fn second_primary(&self) -> Result<Option<ClusterId>, ImageError> {
-        let site = Site::read_here(&self.member.system).await?;
-        let Some(link) = site.former_primary.filter(|_| site.order.is_none()) else {
+    pub async fn second_primary(&self) -> Result<Option<SecondPrimary>, ImageError> {
+        let mut site = Site::read_here(&self.member.system).await?;
+        let Some(link) = site.former_primary.take().filter(|_| site.order.is_none()) else {
             return Ok(None);
         };
         let other = link.reach()?;
@@ -77,7 +86,13 @@ impl StandbyServer {
             tokio::time::timeout(FORMER_PRIMARY_TIMEOUT, other.ask::<GetStandby>(&())).await;
         let Ok(status) = answer else { return Ok(None) };
         let status = status?;
-        Ok((status.cluster == link.cluster && status.following.is_none()).then_some(link.cluster))
+        if status.cluster != link.cluster || status.following.is_some() {
+            return Ok(None);
+        }
+        if status.has_succeeded(&describe(self.member.cluster, site)) {
+            return Ok(Some(SecondPrimary::Successor(link.cluster)));
+        }
+        Ok(Some(SecondPrimary::Former(link.cluster)))
     }
 
     /// Keeps the status for the metrics current, and does the cluster's part, as a standby or as the primary of

@@ -90,6 +90,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(report.account_quotas.iter().flatten().filter_map(accounts::judge));
     findings.extend(report.standby_lags.iter().filter_map(standbys::judge));
     findings.extend(report.second_primary.map(standbys::second_primary));
+    findings.extend(report.successor.map(standbys::successor));
     findings.extend(report.notifications.iter().flat_map(notifications::judge));
     findings.extend(report.imports.iter().filter_map(imports::judge));
     findings.extend(report.nodes.iter().flat_map(named_keys::judge));

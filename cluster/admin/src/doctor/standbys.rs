@@ -47,6 +47,17 @@ pub(super) fn second_primary(cluster: ClusterId) -> Finding {
     Finding::new(Severity::Warning, Check::Writes, problem, &remedy)
 }
 
+/// This cluster was away when the other one was promoted, and lacks what that has acknowledged since.
+pub(super) fn successor(cluster: ClusterId) -> Finding {
+    let problem =
+        format!("cluster {cluster} has taken the place of this one, which takes writes too");
+    let remedy = format!(
+        "keep clients away from this cluster, save what `onefold standby missing` lists there, and then have this \
+         cluster follow that one; if both are meant to take writes, run `onefold standby forget {cluster}`"
+    );
+    Finding::new(Severity::Warning, Check::Writes, problem, &remedy)
+}
+
 /// A finding for each login of a standby that expires soon: for this cluster's own, and for those of its standbys.
 pub(super) fn judge_logins(report: &ClusterReport) -> Vec<Finding> {
     let own_left_s = report.standby.as_ref().and_then(|progress| progress.login_left_s);

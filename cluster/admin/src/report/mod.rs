@@ -182,6 +182,8 @@ pub struct ClusterReport {
     pub standby_lags: Vec<StandbyLag>,
     /// The cluster whose place this one has taken, if that takes writes too. Part `health`.
     pub second_primary: Option<ClusterId>,
+    /// The cluster that has taken its place back from this one, while both take writes. Part `health`.
+    pub successor: Option<ClusterId>,
 
     /// The services. Part `services`.
     #[serde(with = "onefold_types::packed")]

@@ -350,6 +350,7 @@ fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_oth
 
     site.until(&at(2, "onefold standby promote --force"));
     site.until(&at(2, "(onefold doctor || :) >found; grep 'warning.*takes writes too' found"));
+    site.until(&at(1, "(onefold doctor || :) | grep 'away from this cluster'"));
     site.must(&at(2, "$(grep -om1 'onefold standby forget [0-9a-f]*' found)"));
     site.must(&at(2, "(onefold doctor || :) >found; absent 'takes writes too' found"));
 }

@@ -1,0 +1,67 @@
+//! Which of two sites was the primary last, when both follow or both take writes.
+
+use onefold_types::{ClusterId, Timestamp};
+
+use crate::api::Status;
+use crate::site::{Order, State, Wish};
+
+/// How far a site has followed the other one.
+#[derive(Clone, Copy)]
+pub(crate) struct Standing {
+    /// When it began to follow, or was promoted, by its own clock.
+    since: Timestamp,
+    /// The moment of its last round, by the other site's clock.
+    holds: Option<Timestamp>,
+}
+
+impl Standing {
+    /// Nothing during a switch or a promotion, which ends the wait by itself.
+    pub(crate) fn of_standby(order: &Order, state: &State) -> Option<Self> {
+        let holds = state.holds.map(|moment| moment.there);
+        matches!(order.wish, Wish::Follow).then_some(Self { since: order.since, holds })
+    }
+
+    /// Nothing unless the site was promoted in the place of `former`.
+    fn of_primary(status: &Status, former: ClusterId) -> Option<Self> {
+        let promotion = status.promotion.as_ref().filter(|promotion| promotion.from == former)?;
+        Some(Self { since: promotion.at, holds: promotion.holds })
+    }
+
+    /// A site is the newer one if it has copied from the other after that took its present role. Only if that does
+    /// not decide are the clocks of the two sites compared.
+    pub(crate) fn is_newer_than(self, other: Self) -> bool {
+        let has_copied = self.holds > Some(other.since);
+        let was_copied = other.holds > Some(self.since);
+        if has_copied == was_copied { self.since > other.since } else { has_copied }
+    }
+}
+
+impl Status {
+    /// Whether this cluster has taken the place of `other`, and that one has not taken it back since.
+    pub fn has_succeeded(&self, other: &Self) -> bool {
+        let Some(here) = Standing::of_primary(self, other.cluster) else { return false };
+        Standing::of_primary(other, self.cluster).is_none_or(|there| here.is_newer_than(there))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn standing(since: u64, holds: Option<u64>) -> Standing {
+        Standing { since: Timestamp(since), holds: holds.map(Timestamp) }
+    }
+
+    #[test]
+    fn both_sites_agree_on_which_was_the_primary_last() {
+        let cases = [
+            ("set back", standing(10, Some(20)), standing(30, Some(40))),
+            ("with a fast clock", standing(1010, Some(20)), standing(30, Some(1040))),
+            ("into its first copy", standing(10, None), standing(30, Some(40))),
+            ("a switch was broken off", standing(10, Some(20)), standing(30, None)),
+        ];
+        for (case, older, newer) in cases {
+            assert!(newer.is_newer_than(older) && !older.is_newer_than(newer), "{case}");
+        }
+    }
+}
