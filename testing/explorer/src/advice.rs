@@ -167,7 +167,7 @@ async fn repair(run: &Run, position: usize, last_words: &str) -> anyhow::Result<
 }
 
 /// The command lines that a message quotes, without the program's name.
-fn commands_in(message: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn commands_in(message: &str) -> impl Iterator<Item = &str> {
     message.split('`').skip(1).step_by(2).filter_map(|quoted| quoted.strip_prefix("onefold "))
 }
 

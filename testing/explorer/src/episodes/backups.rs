@@ -12,7 +12,7 @@ use super::damage;
 use super::faults::Fault;
 use super::nodes::restart_stopped;
 use super::rollbacks::Snapshot;
-use crate::advice::give_up_lost_files;
+use crate::advice::{commands_in, give_up_lost_files};
 use crate::command::{Said, note, tool};
 use crate::judges::patiently;
 use crate::ledger::Name;
@@ -86,8 +86,11 @@ pub(super) async fn beside_lost_chunk(run: &mut Run) -> anyhow::Result<()> {
     // `doctor` warns of a backup that lacks files until the next one is whole.
     give_up_lost_files(run).await?;
     run.must(&format!("backup create {TARGET} --take-over")).await?;
-    // `backup verify` fails for as long as that backup is there.
-    run.must(&format!("backup prune {TARGET} --keep-last 1")).await?;
+    // `backup verify` fails for as long as that backup is there, and it is held if most files were given up.
+    let pruned = run.must(&format!("backup prune {TARGET} --keep-last 1")).await?;
+    for advised in commands_in(&pruned).filter(|line| line.starts_with("backup remove")) {
+        run.must(&advised.replace("TARGET", TARGET)).await?;
+    }
     run.must(&format!("backup verify {TARGET}")).await.map(drop)
 }
 
