@@ -166,10 +166,9 @@ impl Sender {
             Ok(()) => Ok(false),
             Err(error) if error.is_closed() => {
                 let order = schema::STANDBY_ORDER.of::<serde_json::Value>();
-                Ok(order
-                    .get(&self.shared.member.system, Consistency::Linearizable)
-                    .await?
-                    .is_some())
+                let system = &self.shared.member.system;
+                let found = order.get(system, Consistency::Linearizable).await?;
+                Ok(found.is_some())
             }
             Err(error) => Err(error.into()),
         }

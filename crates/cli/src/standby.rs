@@ -361,11 +361,13 @@ fn promotion(promotion: &Promotion) -> Vec<String> {
 
 async fn missing(old: &Link, cluster: &Cluster, format: Format) -> anyhow::Result<()> {
     let own = current_status(cluster).await?;
-    let has_succeeded = own.has_succeeded(&old.reach()?.ask::<GetStandby>(&()).await?);
-    let promotion = own.promotion.filter(|_| has_succeeded).context(
+    let old = old.reach()?;
+    let other = old.ask::<GetStandby>(&()).await?;
+    let is_successor = own.is_successor_of(&other);
+    let promotion = own.promotion.filter(|_| is_successor).context(
         "this cluster has not taken that one's place; ask the one that was promoted last",
     )?;
-    let old = Image::take(&old.reach()?).await?;
+    let old = Image::take(&old).await?;
     let new = Image::take(cluster).await?;
     ensure!(
         !old.condition().is_standby,

@@ -28,7 +28,7 @@ pub struct Expired {
     pub removable: Vec<BackupName>,
     /// The backups that stay, since they may have the last copy of something.
     pub held: Vec<Held>,
-    /// Those of them that need a note, by which they are still held when the cluster has grown again.
+    /// The held backups that need a note in the target, so that they stay when the cluster has grown again.
     unnoted: Vec<BackupName>,
 }
 
@@ -108,12 +108,17 @@ impl Repository {
         Ok(expired)
     }
 
-    /// Removes these backups, and gives back the room of all that no other needs, including what
+    /// Removes the removable backups, and gives back the room of all that no other needs, including what
     /// interrupted backups left. Safe while others make, verify or restore backups.
     ///
     /// # Errors
     /// When the target fails, or a backup that stays cannot be read.
-    pub async fn prune(&self, removed: Vec<BackupName>) -> Result<Pruned, Error> {
+    pub async fn prune_expired(&self, expired: &Expired) -> Result<Pruned, Error> {
+        self.prune_and_note(expired, None).await
+    }
+
+    #[cfg(test)]
+    pub(crate) async fn prune(&self, removed: Vec<BackupName>) -> Result<Pruned, Error> {
         self.prune_beside(removed, None).await
     }
 
@@ -124,20 +129,21 @@ impl Repository {
         made: BackupName,
     ) -> Result<Vec<Held>, Error> {
         let expired = self.expired(Some(retention), &[]).await?;
-        self.note_holds(&expired).await?;
-        self.prune_beside(expired.removable, Some(made)).await?;
+        self.prune_and_note(&expired, Some(made)).await?;
         Ok(expired.held)
     }
 
-    /// Makes the holds last that a retention has found.
-    ///
-    /// # Errors
-    /// When the target fails.
-    pub async fn note_holds(&self, expired: &Expired) -> Result<(), Error> {
+    /// Prunes before it notes the new holds, since a full target may have no room for a note until then.
+    async fn prune_and_note(
+        &self,
+        expired: &Expired,
+        made: Option<BackupName>,
+    ) -> Result<Pruned, Error> {
+        let pruned = self.prune_beside(expired.removable.clone(), made).await;
         for name in &expired.unnoted {
             self.put(&format!("{HELD}/{name}"), Bytes::new()).await?;
         }
-        Ok(())
+        pruned
     }
 
     /// Among the held backups is one that has more than twice the files or keys of any that the retention keeps.
@@ -197,7 +203,7 @@ impl Repository {
         Ok(index.pieces.all().iter().any(is_lost))
     }
 
-    /// As [`prune`](Self::prune). The backup `known` shows whether the target's listing can be believed.
+    /// As [`prune_expired`](Self::prune_expired). The backup `known` shows whether the target's listing can be believed.
     pub(crate) async fn prune_beside(
         &self,
         removed: Vec<BackupName>,

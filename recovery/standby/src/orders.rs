@@ -73,9 +73,9 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     }
     if let Some(data) = image.data().filter(|_| same.is_none() && !following.overwrites) {
         let own = status(image.manifest().cluster, cluster.system()).await?;
-        let advice = if other.has_succeeded(&own) {
+        let advice = if other.is_successor_of(&own) {
             "see `onefold standby missing` there"
-        } else if own.has_succeeded(&other) {
+        } else if own.is_successor_of(&other) {
             "it has taken that one's place, so have that one follow it instead; or first save it with `onefold backup \
              create` here"
         } else {

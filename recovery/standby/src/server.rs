@@ -89,7 +89,7 @@ impl StandbyServer {
         if status.cluster != link.cluster || status.following.is_some() {
             return Ok(None);
         }
-        if status.has_succeeded(&describe(self.member.cluster, site)) {
+        if status.is_successor_of(&describe(self.member.cluster, site)) {
             return Ok(Some(SecondPrimary::Successor(link.cluster)));
         }
         Ok(Some(SecondPrimary::Former(link.cluster)))

@@ -15,13 +15,13 @@ pub(crate) struct Standing {
 }
 
 impl Standing {
-    /// Nothing during a switch or a promotion, which ends the wait by itself.
+    /// A standby has no standing during a switch or a promotion, which ends the wait by itself.
     pub(crate) fn of_standby(order: &Order, state: &State) -> Option<Self> {
         let holds = state.holds.map(|moment| moment.there);
         matches!(order.wish, Wish::Follow).then_some(Self { since: order.since, holds })
     }
 
-    /// Nothing unless the site was promoted in the place of `former`.
+    /// A primary has a standing only if it was promoted in the place of `former`.
     fn of_primary(status: &Status, former: ClusterId) -> Option<Self> {
         let promotion = status.promotion.as_ref().filter(|promotion| promotion.from == former)?;
         Some(Self { since: promotion.at, holds: promotion.holds })
@@ -38,7 +38,7 @@ impl Standing {
 
 impl Status {
     /// Whether this cluster has taken the place of `other`, and that one has not taken it back since.
-    pub fn has_succeeded(&self, other: &Self) -> bool {
+    pub fn is_successor_of(&self, other: &Self) -> bool {
         let Some(here) = Standing::of_primary(self, other.cluster) else { return false };
         Standing::of_primary(other, self.cluster).is_none_or(|there| here.is_newer_than(there))
     }

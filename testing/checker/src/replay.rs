@@ -85,7 +85,7 @@ struct Replay<'a> {
     writers: HashMap<&'a str, usize>,
     /// Operations with unknown outcomes that may have made a revision which only deletes.
     deleters: BTreeSet<usize>,
-    /// Which of those could have made each such revision.
+    /// The deleters that could have made each such revision.
     causes: BTreeMap<Revision, Vec<usize>>,
     /// The revision of each operation that history shows.
     executed: BTreeMap<usize, Revision>,
@@ -278,17 +278,16 @@ impl<'a> Replay<'a> {
                 && self.first_seen.known_before(operation.called) < revision
         };
         let causes = Vec::from_iter(self.deleters.iter().copied().filter(is_cause));
-        if let (Some(lease), Some(attached)) = (lease, attached)
-            && attached.iter().eq(events.keys())
-        {
+        let attached_count = attached.map(|keys| keys.len());
+        let ends_lease = attached.is_some_and(|keys| keys.iter().eq(events.keys()));
+        self.causes.insert(revision, causes);
+        if let Some(lease) = lease.filter(|_| ends_lease) {
             // Where a deletion may have done the same, nobody knows which of them it was.
-            if causes.is_empty() {
+            if !self.can_match_cause(revision) {
                 self.lease_ends.push(LeaseEnd { lease, revision });
             }
             return;
         }
-        let attached_count = attached.map(|keys| keys.len());
-        self.causes.insert(revision, causes);
         if self.match_cause(revision, &mut BTreeSet::new()) {
             return;
         }
@@ -300,6 +299,17 @@ impl<'a> Replay<'a> {
             _ => (Guarantee::Caused, format!("nobody asked for what revision {revision} deletes")),
         };
         found.add(Violation::new(promise, what).showing(describe(events)));
+    }
+
+    /// Whether a deletion could get a cause of its own. It takes none.
+    fn can_match_cause(&mut self, revision: Revision) -> bool {
+        if self.causes[&revision].is_empty() {
+            return false;
+        }
+        let executed = self.executed.clone();
+        let has_cause = self.match_cause(revision, &mut BTreeSet::new());
+        self.executed = executed;
+        has_cause
     }
 
     /// Gives a deletion a cause of its own, by an augmenting path: it may take that of a deletion which has another.

@@ -306,18 +306,15 @@ async fn prune(
 ) -> anyhow::Result<()> {
     let (repository, target) = (place.open().await?, || place.target.to_string());
     let expired = repository.expired(retention, named).await.with_context(target)?;
-    if !is_dry_run {
-        repository.note_holds(&expired).await.with_context(target)?;
-    }
-    let Expired { removable: removed, held, .. } = expired;
+    let Expired { removable: removed, held, .. } = &expired;
     let verb = if is_dry_run { "would remove" } else { "removed" };
     let mut text: String = removed.iter().map(|name| format!("{verb} {name}\n")).collect();
-    for held in &held {
+    for held in held {
         text += &format!("{held}\n");
     }
     let pruned = match is_dry_run {
-        true => Pruned { removed, freed_bytes: None },
-        false => run_with_progress(&repository, None, repository.prune(removed))
+        true => Pruned { removed: removed.clone(), freed_bytes: None },
+        false => run_with_progress(&repository, None, repository.prune_expired(&expired))
             .await
             .with_context(target)?,
     };
@@ -328,5 +325,5 @@ async fn prune(
                  the next prune gives the room back"
             .into(),
     };
-    print_outcome(format, &PruneReport { pruned, held }, &text)
+    print_outcome(format, &PruneReport { pruned, held: expired.held }, &text)
 }
