@@ -3,6 +3,7 @@
 use onefold_image::{Cluster, ImageError, Loader};
 use onefold_membership::Membership;
 use onefold_types::{Revision, Timestamp};
+use onefold_worker::Worker;
 
 use crate::site::{HALTED, Site, change};
 
@@ -23,10 +24,12 @@ pub(crate) async fn keep(
     member: &Membership,
     cluster: &Cluster,
     site: &Site,
+    worker: &Worker,
 ) -> Result<(), ImageError> {
     if due(member, site).is_none() {
         return Ok(());
     }
+    let _busy = worker.busy();
     let loader = Loader::claim(cluster).await?;
     // Whoever acts on a later order has a later epoch.
     let Some(mut is_late) = due(member, &Site::read(cluster.system()).await?) else {
@@ -34,6 +37,7 @@ pub(crate) async fn keep(
     };
     change(cluster.system(), Revision::ZERO, vec![HALTED.put(&true)]).await?;
     loader.close_data(REASON).await?;
+    worker.recover();
     if is_late {
         tracing::warn!("no writes are taken: {REASON}");
     }

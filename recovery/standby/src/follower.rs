@@ -15,6 +15,7 @@ use onefold_kv::Operation;
 use onefold_records::Consistency;
 use onefold_types::Revision;
 use onefold_types::retry::RetryPolicy;
+use onefold_worker::Worker;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::{Following, GetStandby, GiveWay, Link, Promotion, Report, Standby};
@@ -65,7 +66,9 @@ pub(crate) async fn execute_order(
     cluster: &Cluster,
     ordered: Revision,
     services: &dyn Services,
+    worker: &Worker,
 ) -> Outcome {
+    let busy = worker.busy();
     let loader = Loader::claim(cluster).await?;
     // Whoever acts on a later order has a later epoch.
     let site = Site::read(cluster.system()).await?;
@@ -88,8 +91,11 @@ pub(crate) async fn execute_order(
         return Ok(());
     }
     match follower.order.wish.clone() {
-        Wish::Follow => follower.follow().await,
-        Wish::Switch(back) => follower.switch(back).await,
+        Wish::Follow => {
+            drop(busy);
+            follower.follow(worker).await
+        }
+        Wish::Switch(back) => follower.switch(back, worker).await,
         Wish::Promote { is_planned } => follower.promote(is_planned).await,
     }
 }
@@ -138,7 +144,7 @@ impl Follower {
         self.save(state, as_primary).await.map(|()| true)
     }
 
-    async fn follow(&mut self) -> Outcome {
+    async fn follow(&mut self, worker: &Worker) -> Outcome {
         let (interval, mut asked) =
             (Duration::from_millis(self.order.following.interval_ms), Instant::now());
         let mut waste_backoff = WASTE_RETRIES.backoff();
@@ -150,7 +156,7 @@ impl Follower {
                     self.copier.forget_unreadable();
                 }
             }
-            match self.ordinary_round().await {
+            match worker.attempt(self.ordinary_round()).await {
                 Ok(()) => {
                     waste_backoff.reset();
                     sleep_until(began.checked_add(interval).unwrap_or(began)).await;
@@ -486,7 +492,7 @@ impl Follower {
         left.map_or(Ok(()), Err)
     }
 
-    async fn switch(&mut self, back: Link) -> Outcome {
+    async fn switch(&mut self, back: Link, worker: &Worker) -> Outcome {
         if let Err(error) = self.have_way(back).await {
             let (state, why) =
                 (Site::read(self.cluster().system()).await?.state, format!("no switch: {error}"));
@@ -495,6 +501,7 @@ impl Follower {
         }
         // Nobody takes writes now: this is tried until it is done.
         while let Err(error) = self.round(true).await.and_then(|_| self.check_all_copied()) {
+            worker.fail(&error);
             self.note(&error).await?;
         }
         self.change(vec![

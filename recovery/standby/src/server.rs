@@ -215,11 +215,8 @@ async fn carry_out_order(
     let system = &member.system;
     let site = Site::read_here(system).await?;
     if site.order.is_none() {
-        return bound::keep(member, cluster, &site).await;
+        return bound::keep(member, cluster, &site, worker).await;
     }
-    // A round that fails is retried by the follower itself, and shows in the standby's status.
-    let _busy = worker.busy();
-    worker.recover();
     let changed = async {
         while Site::read_here(system).await?.ordered == site.ordered {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -227,7 +224,7 @@ async fn carry_out_order(
         Ok(())
     };
     tokio::select! {
-        done = follower::execute_order(cluster, site.ordered, services) => done,
+        done = follower::execute_order(cluster, site.ordered, services, worker) => done,
         changed = changed => changed,
     }
 }

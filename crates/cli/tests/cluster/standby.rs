@@ -200,6 +200,8 @@ fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
     start(&mut site, 1);
     site.until("onefold --endpoint $PEER2 standby status | grep 'primary has lost data'");
     site.must("onefold --endpoint $PEER2 standby status >said; grep ': does not follow' said");
+    let worker = "onefold --endpoint $PEER2 status --workers | grep standby-replication | grep";
+    site.must(&format!("{worker} 'failing.*primary has lost data'"));
     // The old disk has no report of the standby.
     site.until(
         "(onefold --endpoint $PEER1 doctor || true) | grep 'warning.*has stopped following'",
@@ -212,6 +214,7 @@ fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
         "export ONEFOLD_ENDPOINT=$PEER2; onefold kv get c | grep 3; fails onefold fs cat /data/4",
     );
     site.must("onefold --endpoint $PEER2 kv get b --prefix >seen; absent 2 seen");
+    site.until(&format!("{worker} idle"));
     site.until(
         "onefold --endpoint $PEER1 doctor >said || true; grep 'nodes answer' said; absent following said",
     );
