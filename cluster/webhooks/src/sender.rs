@@ -14,6 +14,7 @@ use onefold_s3::{events_body, gap_body};
 use onefold_transport::RemoteError;
 use onefold_types::retry::RetryPolicy;
 use onefold_types::tagged::{self, TaggedError};
+use onefold_worker::Worker;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -22,6 +23,13 @@ use crate::{invalid, now};
 
 /// A successor repeats the events of about this long. A node that is cut off cannot store, and so stops sending.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a receiver is offered the announcement of a gap that an administrator has skipped.
+const OFFER_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Operators see a worker's error, and may not know the names of buckets and files.
+const WORKER_ERROR: &str =
+    "a webhook does not get its events; `onefold s3 webhook status` says which and why";
 
 /// What all senders of a node share.
 pub(crate) struct Shared {
@@ -63,7 +71,7 @@ enum Error {
 pub(crate) fn checkpoint_of(reader: &ReaderInfo) -> Checkpoint {
     let mut gaps = Gaps::default();
     if !reader.note.is_empty() {
-        let in_doubt = Gaps { owed: Some(GapCause::Restored), last: None };
+        let in_doubt = Gaps { owed: Some(GapCause::Restored), ..Gaps::default() };
         gaps = tagged::decode(&reader.note).unwrap_or(in_doubt);
     }
     Checkpoint { cursor: reader.cursor.clone(), gaps }
@@ -79,11 +87,18 @@ pub(crate) struct Sender {
     delivery: Delivery,
     stored: Checkpoint,
     next_checkpoint: Instant,
+    next_offer: Instant,
+    worker: Worker,
     pub(crate) failure: watch::Sender<Option<Failure>>,
 }
 
 impl Sender {
-    pub(crate) fn new(shared: Arc<Shared>, webhook: &str, reader: &ReaderInfo) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        webhook: &str,
+        reader: &ReaderInfo,
+        worker: Worker,
+    ) -> Self {
         let stored = checkpoint_of(reader);
         Self {
             shared,
@@ -94,6 +109,8 @@ impl Sender {
             delivery: Delivery::resume(stored.clone()),
             stored,
             next_checkpoint: Instant::now(),
+            next_offer: Instant::now(),
+            worker,
             failure: watch::Sender::new(None),
         }
     }
@@ -127,6 +144,7 @@ impl Sender {
         if has_work && self.next_checkpoint <= Instant::now() {
             self.checkpoint().await?;
         }
+        self.offer_deferred_gap().await?;
         let owes_gap = self.delivery.checkpoint().gaps.owed.is_some();
         let may_announce = owes_gap && self.shared.files.check_open().await.is_ok();
         let changed_targets = self.shared.targets.known.changed();
@@ -143,13 +161,12 @@ impl Sender {
             Step::Announce(cause) => (self.announcement(*cause), &[][..]),
             Step::Send(events) => (events_body(&self.bucket, events), &events[..]),
         };
-        let Err(reason) = post(&self.shared.targets, target, body).await else {
+        let Err(reason) = self.post(target, body).await else {
             self.shared.sent_events.fetch_add(events.len() as u64, Ordering::Relaxed);
             self.delivery.acknowledge(&step, now());
-            self.failure.send_replace(None);
+            self.clear_failure();
             return Ok(());
         };
-        self.shared.failed_requests.fetch_add(1, Ordering::Relaxed);
         self.note_failure(match events.first() {
             Some(event) => format!("{} of {:?}: {reason}", event.name, event.change.key),
             None => format!("{GAP_EVENT}: {reason}"),
@@ -158,6 +175,31 @@ impl Sender {
         // A webhook that was added or repaired is tried at once.
         let _ = timeout(self.delivery.fail(), changed_targets).await;
         Ok(())
+    }
+
+    /// A refusal is no failure of the delivery, since an administrator has said that events shall not wait.
+    async fn offer_deferred_gap(&mut self) -> Result<(), Error> {
+        let Some(cause) = self.delivery.checkpoint().gaps.deferred else { return Ok(()) };
+        let is_due = self.next_offer <= Instant::now() && self.failure.borrow().is_none();
+        if !is_due || self.is_standby().await? {
+            return Ok(());
+        }
+        self.load_rules().await?;
+        let target = self.shared.targets.find(&self.webhook, &self.bucket);
+        if self.post(target, self.announcement(cause)).await.is_ok() {
+            self.delivery.acknowledge_deferred(now());
+        }
+        self.next_offer = Instant::now() + OFFER_INTERVAL;
+        Ok(())
+    }
+
+    async fn post(&self, target: Option<Arc<Target>>, body: String) -> Result<(), String> {
+        let _busy = self.worker.busy();
+        let outcome = post(&self.shared.targets, target, body).await;
+        if outcome.is_err() {
+            self.shared.failed_requests.fetch_add(1, Ordering::Relaxed);
+        }
+        outcome
     }
 
     /// A primary is closed too while its standby lags, and has to send its events all the same.
@@ -195,7 +237,7 @@ impl Sender {
             self.load_rules().await?;
         }
         self.delivery.receive(page);
-        self.failure.send_replace(None);
+        self.clear_failure();
         Ok(())
     }
 
@@ -254,7 +296,7 @@ impl Sender {
         if !has_skipped {
             return Err(Error::NothingToSkip);
         }
-        self.failure.send_replace(None);
+        self.clear_failure();
         self.store().await
     }
 
@@ -263,6 +305,12 @@ impl Sender {
         tracing::debug!(webhook = self.webhook, reason, "a delivery has failed");
         let since = since.unwrap_or_else(Instant::now);
         self.failure.send_replace(Some(Failure { since, reason }));
+        self.worker.fail(&WORKER_ERROR);
+    }
+
+    fn clear_failure(&self) {
+        self.failure.send_replace(None);
+        self.worker.recover();
     }
 }
 

@@ -102,12 +102,12 @@ impl Webhooks {
         let scan = || async {
             let files = self.shared.files.clone();
             let readers = blocking(move || files.led_journal_readers()).await;
-            readers.map(|readers| self.reconcile(readers))
+            readers.map(|readers| self.reconcile(readers, worker))
         };
         worker.run_every(SCAN_INTERVAL, scan).await;
     }
 
-    fn reconcile(&self, readers: Vec<ReaderInfo>) {
+    fn reconcile(&self, readers: Vec<ReaderInfo>, worker: &Worker) {
         let mut senders = self.senders.lock();
         let mut former = std::mem::take(&mut *senders);
         for reader in readers {
@@ -115,14 +115,14 @@ impl Webhooks {
             let key = (webhook.to_owned(), reader.bucket.clone());
             let handle = match former.remove(&key) {
                 Some(running) if !running.task.is_finished() => SenderHandle { reader, ..running },
-                _ => self.start(&key.0, reader),
+                _ => self.start(&key.0, reader, worker.add_task()),
             };
             senders.insert(key, handle);
         }
     }
 
-    fn start(&self, webhook: &str, reader: ReaderInfo) -> SenderHandle {
-        let sender = Sender::new(self.shared.clone(), webhook, &reader);
+    fn start(&self, webhook: &str, reader: ReaderInfo, worker: Worker) -> SenderHandle {
+        let sender = Sender::new(self.shared.clone(), webhook, &reader, worker);
         let failure = sender.failure.subscribe();
         let (orders, inbox) = mpsc::channel(1);
         let task = AbortOnDropHandle::new(onefold_worker::spawn(sender.run(inbox)));

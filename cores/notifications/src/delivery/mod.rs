@@ -62,6 +62,10 @@ pub struct Gaps {
     pub owed: Option<GapCause>,
     /// The last one before that, and when it was announced.
     pub last: Option<(GapCause, Timestamp)>,
+    /// One whose announcement an administrator has skipped. It holds up no event, and is offered to the receiver
+    /// from time to time, which may only have been down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deferred: Option<GapCause>,
 }
 
 impl Record for Gaps {
@@ -162,7 +166,7 @@ impl Delivery {
         match step {
             Step::Read(_) => unreachable!("a read is no request"),
             Step::Announce(cause) => {
-                self.progress.gaps = Gaps { owed: None, last: Some((*cause, now)) };
+                self.progress.gaps = Gaps { last: Some((*cause, now)), ..Gaps::default() };
             }
             Step::Send(events) => {
                 let sent = &events.last().expect("a request has a record").change.cursor;
@@ -174,6 +178,12 @@ impl Delivery {
                 }
             }
         }
+    }
+
+    /// The receiver has accepted the announcement of [the deferred gap](Gaps::deferred).
+    pub fn acknowledge_deferred(&mut self, now: Timestamp) {
+        let cause = self.progress.gaps.deferred.take().expect("a gap was deferred");
+        self.progress.gaps.last = Some((cause, now));
     }
 
     /// The request of the latest step has failed. Returns the pause before the next one.
@@ -192,8 +202,8 @@ impl Delivery {
         pause
     }
 
-    /// Gives up the record whose request has failed, and says whether there was one. That may be the announcement of
-    /// a gap, since a receiver can refuse that too.
+    /// Gives up the event whose request has failed, and says whether a request has. The announcement of a gap, which a
+    /// receiver can refuse too, is only [deferred](Gaps::deferred).
     pub fn skip_failed(&mut self, now: Timestamp) -> bool {
         if self.failures == 0 {
             return false;
@@ -201,6 +211,7 @@ impl Delivery {
         self.failures = 0;
         if let Some(cause) = self.progress.gaps.owed.take() {
             self.progress.gaps.last = Some((cause, now));
+            self.progress.gaps.deferred = self.progress.gaps.deferred.max(Some(cause));
         } else if let Some(change) = self.changes.pop_front() {
             self.progress.cursor = change.cursor;
             self.owe(GapCause::Skipped);

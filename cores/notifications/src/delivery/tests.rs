@@ -63,6 +63,9 @@ impl World {
     }
 
     fn assert_nothing_missed_before(&self, row: usize) {
+        if self.delivery.checkpoint().gaps.deferred.is_some() {
+            return;
+        }
         for change in self.journal.iter().take(row).skip(self.covered) {
             assert_ne!(change.kind, ChangeKind::Created, "{change:?} was passed in silence");
         }
@@ -77,10 +80,7 @@ impl World {
                 assert!(self.delivery.changes.len() <= 1);
                 return;
             }
-            Step::Announce(_) => {
-                self.gaps += 1;
-                self.covered = self.covered.max(self.delivery.checkpoint().cursor.row as usize);
-            }
+            Step::Announce(_) => self.hear_of_gap(),
             Step::Send(events) => {
                 for Event { change, .. } in events {
                     assert_eq!(
@@ -88,17 +88,33 @@ impl World {
                         (ChangeKind::Created, ChangeCause::Put)
                     );
                     self.assert_nothing_missed_before(change.cursor.row as usize - 1);
-                    self.covered = self.covered.max(change.cursor.row as usize);
+                    // An event that passes a deferred gap does not make up for it.
+                    if self.delivery.checkpoint().gaps.deferred.is_none() {
+                        self.covered = self.covered.max(change.cursor.row as usize);
+                    }
                 }
             }
         }
         self.delivery.acknowledge(&step, NOW);
     }
 
+    fn hear_of_gap(&mut self) {
+        self.gaps += 1;
+        self.covered = self.covered.max(self.delivery.checkpoint().cursor.row as usize);
+    }
+
+    fn accept_deferred_gap(&mut self) {
+        if self.delivery.checkpoint().gaps.deferred.is_some() {
+            self.hear_of_gap();
+            self.delivery.acknowledge_deferred(NOW);
+        }
+    }
+
     fn settle(&mut self) {
         for _ in 0..3 * self.journal.len() + 5 {
             self.step(true);
         }
+        self.accept_deferred_gap();
     }
 }
 
@@ -121,9 +137,10 @@ proptest! {
                 12 if may_lose => {
                     world.delivery.skip_to(cursor(world.journal.len()));
                 }
-                13 if may_lose && world.delivery.checkpoint().gaps.owed.is_none() => {
+                13 if may_lose => {
                     world.delivery.skip_failed(NOW);
                 }
+                14 => world.accept_deferred_gap(),
                 _ => world.step(true),
             }
         }
@@ -148,7 +165,7 @@ fn a_standby_is_silent_and_announces_one_gap_when_it_is_promoted() {
 }
 
 #[test]
-fn a_refused_announcement_can_be_skipped_too_and_stays_on_record() {
+fn a_refused_announcement_can_be_skipped_too_and_stays_due() {
     let mut world = World::new();
     world.write(ChangeKind::Created, ChangeCause::Put);
     world.step(true);
@@ -159,6 +176,8 @@ fn a_refused_announcement_can_be_skipped_too_and_stays_on_record() {
         }
         assert!(world.delivery.skip_failed(NOW));
     }
+    assert_eq!(world.delivery.checkpoint().gaps.deferred, Some(GapCause::Skipped));
+    world.accept_deferred_gap();
     let stored = b"\xd9\xd9\xf7\x80\xa2dowed\xf6dlast\x82gSkipped\x01";
     assert_eq!(tagged::encode(&world.delivery.checkpoint().gaps), stored[..]);
 }
@@ -175,6 +194,6 @@ fn a_folder_whose_files_have_no_events_counts_as_a_gap() {
         world.delivery.receive(world.page(0));
         let step = world.delivery.next(&rules, 1, true);
         world.delivery.acknowledge(&step, NOW);
-        assert_eq!(world.delivery.checkpoint().gaps, Gaps { owed: None, last });
+        assert_eq!(world.delivery.checkpoint().gaps, Gaps { last, ..Gaps::default() });
     }
 }

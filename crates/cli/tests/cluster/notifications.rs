@@ -141,6 +141,35 @@ fn another_node_sends_the_events_when_their_sender_dies() {
     assert_eq!(keys.find(|key| key != "before").as_deref(), Some("after"));
 }
 
+#[simulated]
+#[test]
+fn a_receiver_that_was_down_hears_of_a_gap_although_its_announcement_was_skipped() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let mut cluster = LocalCluster::start(here, 1);
+    let port = cluster.base_port() + 60;
+    let bucket = format!("http://{}/data", cluster.nodes[0].s3);
+    let commands =
+        format!("echo {port} >port; s3 -X PUT {bucket}; add hook; subscribe {bucket} hook");
+    must(&cluster, here, &format!("{FUNCTIONS} {commands}; put lost"));
+    let worker = "onefold status --workers | grep event-delivery | grep";
+    until(&mut cluster, here, &format!("{worker} failing >shown; absent lost shown"));
+
+    for record in ["lost", "onefold:Gap"] {
+        until(&mut cluster, here, &format!("onefold s3 webhook status | grep {record}"));
+        cluster.must(&["s3", "webhook", "skip", "hook", "data"]);
+    }
+    until(&mut cluster, here, &format!("{worker} idle"));
+    must(&cluster, here, "sleep 5");
+    let listener = TcpListener::bind(("127.0.0.1", port)).expect("the port is free");
+    must(&cluster, here, &format!("{FUNCTIONS} put later"));
+    assert_eq!(accept_event(&listener), "later");
+    assert_eq!(accept_record(&listener)["gapCause"], "skipped");
+}
+
 #[test]
 fn a_bucket_is_deleted_only_after_its_last_event() {
     let folder = tempfile::tempdir().expect("a temporary folder");
