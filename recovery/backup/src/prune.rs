@@ -133,17 +133,26 @@ impl Repository {
         Ok(expired.held)
     }
 
-    /// Prunes before it notes the new holds, since a full target may have no room for a note until then.
+    /// Notes the new holds first, so that they outlast a crash. A full target may have room for them only afterwards.
     async fn prune_and_note(
         &self,
         expired: &Expired,
         made: Option<BackupName>,
     ) -> Result<Pruned, Error> {
+        let mut noted = self.note_holds(&expired.unnoted).await;
         let pruned = self.prune_beside(expired.removable.clone(), made).await;
-        for name in &expired.unnoted {
+        if noted.is_err() {
+            noted = self.note_holds(&expired.unnoted).await;
+        }
+        let pruned = pruned?;
+        noted.map(|()| pruned)
+    }
+
+    async fn note_holds(&self, names: &[BackupName]) -> Result<(), Error> {
+        for name in names {
             self.put(&format!("{HELD}/{name}"), Bytes::new()).await?;
         }
-        pruned
+        Ok(())
     }
 
     /// Among the held backups is one that has more than twice the files or keys of any that the retention keeps.

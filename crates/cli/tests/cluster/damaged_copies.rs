@@ -326,6 +326,22 @@ fn a_take_over_holds_the_newest_backup_unless_the_cluster_was_restored_from_it()
 
 #[simulated]
 #[test]
+fn a_schedule_asks_for_the_removal_of_a_held_backup_only_until_that_is_done() {
+    let site = two_clusters();
+    site.must(&at(1, "onefold backup create saved"));
+    site.must(&at(2, "onefold backup create saved --take-over"));
+    site.must(&at(2, "onefold backup schedule set saved --every 24h --keep-last 1"));
+    let doctor = "(onefold doctor || :) >found";
+    site.until(&at(2, &format!("{doctor}; grep 'has expired and stays' found")));
+    site.must(&at(2, &format!("sleep 20; {doctor}; grep 'has expired and stays' found")));
+
+    site.must("$(grep -om1 'onefold backup remove [^`]*' found | sed s/TARGET/saved/)");
+    site.until(&at(2, &format!("{doctor}; grep 'nodes answer' found; absent expired found")));
+    site.until(&at(2, "onefold status --workers | grep 'backup-schedule *idle'"));
+}
+
+#[simulated]
+#[test]
 fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_other_site() {
     let mut site = two_clusters();
     let follow = "onefold standby follow --from $PEER1 --interval 200ms";
@@ -351,6 +367,8 @@ fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_oth
     site.until(&at(2, "onefold standby promote --force"));
     site.until(&at(2, "(onefold doctor || :) >found; grep 'warning.*takes writes too' found"));
     site.until(&at(1, "(onefold doctor || :) | grep 'away from this cluster'"));
+    site.refuses(&at(1, "onefold standby missing --from $PEER2"), "promoted last");
+    site.refuses(&at(2, follow), "have that one follow it instead");
     site.must(&at(2, "$(grep -om1 'onefold standby forget [0-9a-f]*' found)"));
     site.must(&at(2, "(onefold doctor || :) >found; absent 'takes writes too' found"));
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::{Error, Repository, coverage, metrics, next_run};
+use crate::{BackupName, Error, Repository, coverage, metrics, next_run};
 use futures::future::join_all;
 use onefold_admin::{
     BackupCoverage, BackupFailure, BackupList, BackupPlan, BackupSchedule, BackupSuccess,
@@ -38,6 +38,7 @@ const SCHEDULE: Record<StoredSchedule> = schema::BACKUP_SCHEDULE.of();
 const OWNER: Record<Owner> = schema::BACKUP_OWNER.of();
 const RUNNING: Record<u64> = schema::BACKUP_RUNNING.of();
 const DAMAGED: Record<String> = schema::BACKUP_DAMAGED.of();
+const HELD: Record<String> = schema::BACKUP_HELD.of();
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -79,6 +80,8 @@ struct Found {
     /// None if it was set on a plain cluster, or by an earlier release.
     owner: Option<Principal>,
     is_damaged: bool,
+    /// The backup whose removal ends the last run's error.
+    held: Option<BackupName>,
 }
 
 /// Writes to the audit log how a run ended that the authorizer had allowed.
@@ -303,7 +306,9 @@ async fn read(member: &Membership, consistency: Consistency) -> Result<Option<Fo
     let owner = owner.filter(|owner| owner.since == record.since).map(|owner| owner.principal);
     let running_on = RUNNING.among(&records).and_then(|holder| holder.value).map(NodeId);
     let is_damaged = DAMAGED.among(&records).is_some();
-    Ok(Some(Found { record, revision: stored.revision, running_on, owner, is_damaged }))
+    let held = HELD.among(&records).filter(|held| held.revision == stored.revision);
+    let held = held.and_then(|held| held.value?.parse().ok());
+    Ok(Some(Found { record, revision: stored.revision, running_on, owner, is_damaged, held }))
 }
 
 /// Sets the schedule, which makes backups for as long as its owner is an administrator.

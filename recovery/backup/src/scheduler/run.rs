@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::{BackupName, CreateOptions, Error, Meter, Repository};
+use crate::{BackupName, CreateOptions, Error, Held, Meter, Repository};
 use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess, Retention};
 use onefold_authz::{Action, Agent, Denial, Principal, Request, Resource};
 use onefold_image::server::own_cluster;
@@ -18,9 +18,14 @@ use onefold_worker::Worker;
 use tokio::time::sleep;
 
 use super::packers::Members;
-use super::{Found, POLL_INTERVAL, SCHEDULE, Scheduler, StoredSchedule, now, read, unavailable};
+use super::{
+    Found, HELD, POLL_INTERVAL, SCHEDULE, Scheduler, StoredSchedule, now, read, unavailable,
+};
 
 const LEASE: Duration = Duration::from_secs(10);
+
+/// Why a run has failed, or else the expired backup that waits for a person to give it up.
+type Outcome = Result<Option<Held>, String>;
 
 fn is_due(member: &Membership, schedule: &BackupSchedule) -> bool {
     schedule.running_on.is_none() && schedule.next <= now(member)
@@ -67,15 +72,15 @@ async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), Rem
     );
     let Some(lock) = lock.await.map_err(unavailable)? else { return Ok(()) };
     let ended = tokio::select! {
-        () = run(scheduler, &mut record, owner.as_ref(), worker) => Ok(()),
+        held = run(scheduler, &mut record, owner.as_ref(), worker) => Ok(held),
         () = lock.keep_until_lost() => Err("its lease was lost"),
         () = until_changed(member, revision) => Err("the schedule was changed"),
     };
     match ended {
-        Ok(()) => {
-            commit(&member.system, unchanged, vec![SCHEDULE.put(&record)])
-                .await
-                .map_err(unavailable)?;
+        Ok(held) => {
+            let held = held.map_or(HELD.delete(), |name| HELD.put(&name.to_string()));
+            let writes = vec![SCHEDULE.put(&record), held];
+            commit(&member.system, unchanged, writes).await.map_err(unavailable)?;
         }
         Err(why) => tracing::warn!("the scheduled backup is given up here: {why}"),
     }
@@ -94,23 +99,30 @@ async fn until_changed(member: &Membership, revision: Revision) {
     }
 }
 
-/// Makes one backup, and enters the outcome into the record.
+/// Makes one backup, and enters the outcome into the record. Answers the held backup if that is its only error.
 async fn run(
     scheduler: &Scheduler,
     record: &mut StoredSchedule,
     owner: Option<&Principal>,
     worker: &Worker,
-) {
+) -> Option<BackupName> {
     let member = &*scheduler.member;
     let outcome = match owner {
         Some(owner) => back_up_as(scheduler, record, owner).await,
         None => back_up_and_prune(member, record).await,
     };
-    worker.record(&outcome);
-    if let Err(reason) = outcome {
-        tracing::error!("the scheduled backup to {} failed: {reason}", record.plan.target);
-        record.last_failure = Some(BackupFailure { at: now(member), node: member.id, reason });
-    }
+    let (reason, held) = match outcome {
+        Ok(None) => {
+            worker.recover();
+            return None;
+        }
+        Ok(Some(held)) => (format!("the backup is made, but {held}"), Some(held.name)),
+        Err(reason) => (reason, None),
+    };
+    worker.fail(&reason);
+    tracing::error!("the scheduled backup to {} failed: {reason}", record.plan.target);
+    record.last_failure = Some(BackupFailure { at: now(member), node: member.id, reason });
+    held
 }
 
 /// Begins only if the owner may read the whole cluster, and ends early if the owner loses that right.
@@ -118,7 +130,7 @@ async fn back_up_as(
     scheduler: &Scheduler,
     record: &mut StoredSchedule,
     owner: &Principal,
-) -> Result<(), String> {
+) -> Outcome {
     let member = &*scheduler.member;
     let Some(authorizer) = &scheduler.authorizer else {
         return back_up_and_prune(member, record).await;
@@ -150,7 +162,7 @@ async fn back_up_as(
     outcome
 }
 
-async fn back_up_and_prune(member: &Membership, record: &mut StoredSchedule) -> Result<(), String> {
+async fn back_up_and_prune(member: &Membership, record: &mut StoredSchedule) -> Outcome {
     let began = now(member);
     let (repository, plan) = (record.open().await?, &record.plan);
     let (cluster, meter) = (own_cluster(member), Meter::new(plan.bytes_per_second));
@@ -180,29 +192,31 @@ async fn back_up_and_prune(member: &Membership, record: &mut StoredSchedule) -> 
             "it lacks {count} of the files, which the cluster cannot read; `onefold backup verify` names them"
         ));
     }
-    if let Some(retention) = plan.retention {
-        problems.extend(prune(member, &repository, retention, backup.name).await.err());
-    }
-    if problems.is_empty() {
-        return Ok(());
+    let pruned = match plan.retention {
+        Some(retention) => prune(member, &repository, retention, backup.name).await,
+        None => Ok(None),
+    };
+    match pruned {
+        Ok(held) if problems.is_empty() => return Ok(held),
+        Ok(held) => problems.extend(held.as_ref().map(Held::to_string)),
+        Err(error) => problems.push(format!("pruning failed: {error}")),
     }
     Err(format!("the backup is made, but {}", problems.join("; and ")))
 }
 
-/// Fails also while a backup waits for a person to give it up.
+/// Answers an expired backup that waits for a person to give it up.
 async fn prune(
     member: &Membership,
     repository: &Repository,
     retention: Retention,
     made: BackupName,
-) -> Result<(), String> {
+) -> Result<Option<Held>, Error> {
     // A backup under a wrong date would count as a day, week and month of its own, and push out a right one.
     let time = member.time();
     if time.steady != time.clocks {
         tracing::info!("no backups are pruned while the nodes' clocks are in doubt");
-        return Ok(());
+        return Ok(None);
     }
-    let held = repository.prune_unattended(retention, made).await;
-    let held = held.map_err(|error| format!("pruning failed: {error}"))?;
-    held.iter().find(|held| held.is_permanent).map_or(Ok(()), |held| Err(held.to_string()))
+    let held = repository.prune_unattended(retention, made).await?;
+    Ok(held.into_iter().find(|held| held.is_permanent))
 }

@@ -1,16 +1,18 @@
 //! Looks whether the schedule's target still has a whole backup, so that a loss shows before the next one is due.
 //!
-//! Every node lists the backups, since each has its own way to the target. Only the system group's leader looks at packs.
+//! Every node lists the backups, since each has its own way to the target. Only the system group's leader looks at packs,
+//! and notices that a person has removed the backup that the last run complained of.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onefold_admin::BackupTarget;
 use onefold_kv::KvError;
+use onefold_records::commit;
 use onefold_types::GroupId;
 use tokio::time::{Instant, sleep};
 
-use super::{DAMAGED, Scheduler, StoredSchedule};
+use super::{DAMAGED, HELD, RUNNING, SCHEDULE, Scheduler, StoredSchedule};
 use crate::{BackupName, Error, Repository};
 
 /// The pause between two looks at a folder, or at a target that was lost.
@@ -40,9 +42,12 @@ pub(super) async fn run(scheduler: &Scheduler) {
         if Instant::now() < listing_due && !awaits_successor {
             continue;
         }
-        let newest = newest_backup(&record).await;
-        scheduler.is_target_lost.store(newest.is_none(), Ordering::Relaxed);
-        let Some((repository, name)) = newest else { continue };
+        let listing = list(&record).await;
+        scheduler.is_target_lost.store(listing.is_none(), Ordering::Relaxed);
+        let Some(Listing { repository, names, newest: name }) = listing else { continue };
+        if is_leader && let Err(error) = end_released_hold(scheduler, &names).await {
+            tracing::debug!("`onefold doctor` learns later that a held backup is gone: {error}");
+        }
         if matches!(record.plan.target, BackupTarget::S3(_)) {
             listing_due = Instant::now() + STORE_INTERVAL;
         }
@@ -64,10 +69,33 @@ pub(super) async fn run(scheduler: &Scheduler) {
     }
 }
 
-async fn newest_backup(record: &StoredSchedule) -> Option<(Repository, BackupName)> {
+/// A target that has backups.
+struct Listing {
+    repository: Repository,
+    names: Vec<BackupName>,
+    newest: BackupName,
+}
+
+async fn list(record: &StoredSchedule) -> Option<Listing> {
     let repository = record.open().await.ok()?;
-    let name = repository.backup_names().await.ok()?.into_iter().max()?;
-    Some((repository, name))
+    let names = repository.backup_names().await.ok()?;
+    let newest = *names.iter().max()?;
+    Some(Listing { repository, names, newest })
+}
+
+/// Clears the last run's error if that only asked for the removal of a backup which `names` lacks.
+async fn end_released_hold(scheduler: &Scheduler, names: &[BackupName]) -> Result<(), KvError> {
+    let (record, revision) = match &*scheduler.latest.lock() {
+        Some(found) if found.held.is_some_and(|held| !names.contains(&held)) => {
+            (found.record.clone(), found.revision)
+        }
+        _ => return Ok(()),
+    };
+    let cleared = StoredSchedule { last_failure: None, ..record };
+    // A run gives up when the schedule changes.
+    let is_resting = vec![SCHEDULE.is_at(revision), RUNNING.is_absent()];
+    let writes = vec![SCHEDULE.put(&cleared), HELD.delete()];
+    commit(&scheduler.member.system, is_resting, writes).await.map(drop)
 }
 
 async fn is_damaged(repository: &Repository, name: BackupName) -> Result<bool, Error> {

@@ -156,6 +156,9 @@ schema! {
     BACKUP_RUNNING: Key<Text> = "backup/running", Stays;
     /// Exists while the newest backup in the target is damaged.
     BACKUP_DAMAGED: Key<Text> = "backup/damaged", Stays;
+    /// The expired backup that waits for a person, if the schedule's last run has no other error. It counts only
+    /// while it has the revision of the schedule.
+    BACKUP_HELD: Key<Text> = "backup/held", Stays;
     /// What the last backup protects, whoever has made it.
     LAST_BACKUP: Key<Json> = "backup/last", Stays;
     /// In front of [live](Fate::Live) keys while the cluster is closed. It sorts before all that are carried.
