@@ -21,6 +21,10 @@ use crate::status::compat;
 /// Lines of one check in a table; JSON has all.
 const LINES_SHOWN_MAX: usize = 10;
 
+/// While a group lacks a leader, these do not pass: their work stands still, or what nodes know of it is out of date.
+const CHECKS_NEEDING_LEADERS: [Check; 5] =
+    [Check::Services, Check::Backups, Check::Writes, Check::Workers, Check::Notifications];
+
 /// The flags.
 #[derive(Args)]
 pub struct DoctorArgs {
@@ -112,10 +116,7 @@ impl Report {
             finding.check == Check::Leaders && finding.severity != Severity::Note
         };
         if report.findings.iter().any(lacks_leader) {
-            // What the nodes know of these may be out of date.
-            report
-                .passed
-                .retain(|it| !matches!(it, Check::Services | Check::Backups | Check::Writes));
+            report.passed.retain(|check| !CHECKS_NEEDING_LEADERS.contains(check));
         }
         report
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::bail;
 use futures::future::join_all;
 use onefold_client::Client;
-use onefold_files::{Scrub, ServerUsage};
+use onefold_files::{DiskInfo, Scrub, ServerUsage};
 use onefold_types::NodeId;
 
 use super::Files;
@@ -37,10 +37,8 @@ pub(super) async fn scrub(client: &Client, no_wait: bool, format: Format) -> any
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     progress.finish();
-    if !no_wait && servers.iter().any(|server| server.scrub.damaged > 0) {
-        eprintln!(
-            "warning: damaged replicas are repaired only if other copies exist; `onefold fs unavailable` names the files that are lost"
-        );
+    if !no_wait {
+        warn_of_results(client, &servers).await;
     }
     let head = ["node", "state", "verified", "damaged"];
     print_rows(format, &head, &servers, |server| {
@@ -53,6 +51,26 @@ pub(super) async fn scrub(client: &Client, no_wait: bool, format: Format) -> any
         let node = server.node.to_string();
         vec![node, state.to_owned(), bytes(verified_bytes), damaged.to_string()]
     })
+}
+
+/// Says what a scrub has found damaged, and what it could not read.
+async fn warn_of_results(client: &Client, servers: &[ServerUsage]) {
+    if servers.iter().any(|server| server.scrub.damaged > 0) {
+        eprintln!(
+            "warning: damaged replicas are repaired only if other copies exist; `onefold fs unavailable` names the files that are lost"
+        );
+    }
+    let is_verified = async |server: &ServerUsage| {
+        let all_serve = |disks: Vec<DiskInfo>| !disks.iter().any(|it| it.state.is_out_of_service());
+        server.alive && client.disks(server.node).await.is_ok_and(all_serve)
+    };
+    let verdicts = join_all(servers.iter().map(is_verified)).await;
+    for (server, _) in servers.iter().zip(verdicts).filter(|(_, is_verified)| !is_verified) {
+        eprintln!(
+            "warning: not all replicas of node {} were verified, since it or one of its disks is out of service; see `onefold doctor`",
+            server.node
+        );
+    }
 }
 
 /// The nodes that have no disk in service. To the master they look like those whose empty disks have no room.

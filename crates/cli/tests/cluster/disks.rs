@@ -38,6 +38,9 @@ fn a_lost_disk_is_shown_everywhere_costs_no_file_and_is_replaced_through_another
     site.until(&sh("is 2 a2 missing; ls b2/*.chunk; has first"));
     site.refuses(&sh("onefold status"), "a2 is not there; mount it");
     site.refuses(&sh("onefold doctor"), "a2 is not there; mount it");
+    site.must(&sh(
+        "onefold fs scrub 2>said; grep 'not all replicas of node 2' said; absent 'node 1' said",
+    ));
     let http = format!("127.0.0.1:{}", site.base_port + 23);
     let (_, metrics) = try_send(&http, "GET", "/metrics", "").expect("it answers");
     let is_told =

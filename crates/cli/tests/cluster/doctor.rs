@@ -61,6 +61,7 @@ fn troubles_are_named_with_their_remedies_until_no_node_is_left() {
     site.refuses("onefold doctor", "the loss of one more node can stop system and 3 more groups");
     site.kill(2);
     site.until("(onefold doctor || :) | grep 'failure *leaders *group system has no leader'");
+    site.must("(onefold doctor || :) | grep ^ok >passed; absent workers passed");
     let said = site.must("onefold doctor --bundle b.tar.gz && tar -tf b.tar.gz");
     for words in
         ["not in it: node 2", "report.json", "facts.json", "node-1/log.txt", "node-3/missing.txt"]
