@@ -149,6 +149,10 @@ async fn snapshot(
     let (Some(view), mark) = (member.view(), base.state.mark()) else { return };
     // A state that a fail-over can still undo would not fit the log that the next primary writes.
     if !member.is_safe(mark.position).await {
+        if let Some(error) = &*member.log_error.lock() {
+            last.has_failed = true;
+            worker.fail(&format_args!("service {service}: its log takes no writes: {error}"));
+        }
         return;
     }
     last.next_at = Some(Instant::now() + SNAPSHOT_INTERVAL);

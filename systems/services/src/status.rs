@@ -64,7 +64,10 @@ pub fn withhold_failure(details: &mut ServiceDetails) {
 impl ServicesNode {
     /// How all services are.
     pub async fn list(&self) -> Vec<ServiceInfo> {
-        if self.supervisor.catalog.get().values().any(|known| known.profile.kind.is_process()) {
+        let needs_details = |known: &Known| {
+            known.profile.kind.is_process() || known.deployment.mode == Mode::Durable
+        };
+        if self.supervisor.catalog.get().values().any(needs_details) {
             return self.list_with_details().await.0;
         }
         self.list_members().await
@@ -86,6 +89,11 @@ impl ServicesNode {
             if let Some(failure) = details.failure() {
                 info.state = ServiceState::Unavailable;
                 info.problem = Some(failed(&info.name, failure));
+            } else if let Some(error) =
+                details.program.as_ref().and_then(|it| it.log_error.as_ref())
+            {
+                info.state = ServiceState::Unavailable;
+                info.problem = Some(format!("its log takes no writes: {error}"));
             } else if details.program.as_ref().is_some_and(|program| program.is_starting) {
                 info.state = ServiceState::Starting;
             }
@@ -259,6 +267,7 @@ impl ServicesNode {
 fn program_report(primary: &Member, known: &Known) -> ProgramReport {
     let mut report = ProgramReport::default();
     report.waiting_orders = primary.waiting_orders();
+    report.log_error = primary.log_error.lock().clone();
     let has_begun = primary.report().position.0 > 0;
     if let Some(process) = primary.process() {
         report.scratch_bytes = process.file_bytes;

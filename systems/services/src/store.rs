@@ -64,6 +64,12 @@ const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How the problem of a deployment begins that quotes its program.
 pub(crate) const FAILS_AT_START: &str = "the program fails when it begins";
 
+/// How the problem of a durable service begins whose snapshot and log do not fit together.
+pub(crate) const LOG_UNUSABLE: &str = "its log cannot be used";
+
+/// The problem of such a service from when a person has given its log up until its primary has discarded that.
+pub(crate) const LOG_GIVEN_UP: &str = "its log was given up, and it goes back to its last snapshot";
+
 /// The bound on memory that the engine sets for a service without one.
 pub(crate) const MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
 

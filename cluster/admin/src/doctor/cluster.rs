@@ -264,7 +264,9 @@ fn services(cluster: &ClusterReport, found: &mut Vec<Finding>) {
             ServiceState::Unavailable => (Failure, "does not answer"),
         };
         let problem = format!("service {name} {how}");
-        let remedy = format!("it needs two nodes that run; see `onefold service show {name}`");
+        let cause = service.problem.clone().filter(|_| severity == Failure);
+        let cause = cause.unwrap_or_else(|| "it needs two nodes that run".to_owned());
+        let remedy = format!("{cause}; see `onefold service show {name}`");
         found.push(Finding::new(severity, Check::Services, problem, &remedy));
     }
 }

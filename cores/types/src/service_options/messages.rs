@@ -104,6 +104,9 @@ pub struct ProgramReport {
     pub open_calls: u64,
     /// Whether it is a WASI program that was started below format level 5, in a cluster that has that level now.
     pub has_former_rules: bool,
+    /// Why the log of a durable service has been refusing a write for some seconds. Its clients wait meanwhile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_error: Option<String>,
 }
 
 /// What is known of a service beside its `ServiceInfo`.

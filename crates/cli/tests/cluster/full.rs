@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::encrypted::site::Site;
+use crate::standby::COUNTER;
 
 const JOIN: &str = "--join $PEER1,$PEER2,$PEER3";
 
@@ -64,6 +65,31 @@ fn full_data_directories_refuse_new_data_and_still_start_read_and_delete() {
     site.kill(1);
     site.start(1, JOIN);
     site.until(&sh("onefold kv del c"));
+}
+
+#[test]
+#[ignore = "mounts a file system, which takes root"]
+fn a_durable_service_whose_log_is_refused_is_named_until_there_is_room() {
+    let mut site = Site::new();
+    let _disk = Tmpfs::mount(&site, "n1");
+    site.start(1, "");
+    site.until(&sh("onefold status; ls n1/reserve/20.reserve"));
+    let port = site.base_port + 60;
+    site.must(&sh(&format!(
+        "onefold service deploy {COUNTER} --name tally --port {port} --mode durable"
+    )));
+    let count = format!("/usr/bin/curl -sSf --max-time 2 -d '' http://127.0.0.1:{}/", port + 1);
+
+    site.must("fails cp /dev/zero n1/other");
+    site.until(&format!("fails {count}"));
+    site.until(&sh("(onefold doctor || true) | grep 'tally does not answer.*log takes no writes'"));
+    site.until(&sh(
+        "onefold status --workers >shown || true; grep 'service-snapshots *failing' shown",
+    ));
+
+    site.must("rm n1/other");
+    site.until(&count);
+    site.until(&sh("onefold service list | grep alone"));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::encrypted::site::Site;
+use crate::standby::COUNTER;
 
 const SYSTEM_NODES: [u16; 5] = [1, 2, 3, 4, 5];
 const SEVEN_NODES: [u16; 7] = [1, 2, 3, 4, 5, 6, 7];
@@ -96,6 +97,51 @@ fn a_running_node_outside_system_follows_that_group_back() {
     site.until(&through(6, "kv --keyspace notes put own 1"));
     let keys = site.must(&through(6, "kv --keyspace notes get --prefix ''"));
     assert!(keys.contains("own") && !keys.contains("salary"), "{keys}");
+}
+
+#[simulated]
+#[test]
+#[ignore = "slow"]
+fn a_durable_service_whose_snapshot_was_set_back_goes_on_from_it_once_it_is_told() {
+    let mut site = Site::new();
+    site.found(1, ONE_GROUP);
+    site.add(&SEVEN_NODES[1..], ONE_GROUP);
+    site.until_holders_are(&[1, 2, 3, 4, 5]);
+    site.must("onefold rebalance pause");
+    let port = site.base_port + 90;
+    site.must(&format!(
+        "onefold service deploy {COUNTER} --name tally --port {port} --mode durable"
+    ));
+    let count = format!(
+        "/usr/bin/curl -sSf --cacert n1/tls/ca.pem --max-time 10 -d '' https://localhost:{}/",
+        port + 7
+    );
+    site.until(&count);
+    site.must("sleep 15");
+    let listed = site.must("onefold kv keyspace list --output json");
+    let keyspaces: Vec<Value> = serde_json::from_str(&listed).expect("a list");
+    let log = keyspaces.iter().find(|it| it["name"] == "onefold-services").expect(&listed);
+    let holders: Vec<u16> = serde_json::from_value(log["members"].clone()).expect("numbers");
+    let stale = SYSTEM_NODES.into_iter().find(|node| !holders.contains(node)).expect(&listed);
+
+    // Only this node's replica of the snapshots survives, and it misses the newer ones.
+    site.kill(stale);
+    for _ in 0..3 {
+        site.until(&format!("{count}; sleep 15"));
+    }
+    kill_and(&mut site, &SEVEN_NODES, ":");
+    start(&mut site, &[stale, 6, 7], ONE_GROUP);
+    let lost = SYSTEM_NODES.iter().filter(|node| **node != stale).map(u16::to_string);
+    site.until(&through(stale, &format!("node revive --lost {}", Vec::from_iter(lost).join(","))));
+
+    let restart = through(stale, "service restart tally");
+    site.until(&format!(
+        "({} || :) | grep 'restart tally --lose-memory'",
+        through(stale, "doctor")
+    ));
+    site.refuses(&restart, "loses what came after its last snapshot");
+    site.must(&format!("{restart} --lose-memory"));
+    site.until(&count);
 }
 
 #[simulated]

@@ -14,7 +14,8 @@ use crate::local_cluster::LocalCluster;
 use crate::namespace_groups::with_groups;
 use crate::readme::{bash, must};
 
-const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
+pub(crate) const COUNTER: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
 
 pub(crate) fn until(cluster: &mut LocalCluster, folder: &Path, commands: &str) {
     cluster.wait_for(commands, |cluster| bash(cluster, folder, commands).status.success());

@@ -21,8 +21,7 @@ use crate::methods::{Mask, ModuleFile, Relaunch, Replace};
 use crate::modules::identify;
 use crate::node::ServicesNode;
 use crate::options::write_options;
-use crate::store::Deployment;
-use crate::store::{Profile, is_deployed};
+use crate::store::{Deployment, LOG_GIVEN_UP, LOG_UNUSABLE, Profile, is_deployed};
 
 /// Longest wait for a primary to take another module. The old program may be computing, and the new one too.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60 + 2 * COMPUTE_SECONDS_MAX as u64);
@@ -69,7 +68,8 @@ impl ServicesNode {
         self.supervisor.context.runtime.spawn(change).await.map_err(unanswered)?
     }
 
-    /// Starts a WASI program anew, with its scratch files and without its memory.
+    /// Starts a WASI program anew, with its scratch files and without its memory. A service whose log cannot be used
+    /// goes back to its last snapshot instead.
     ///
     /// # Errors
     /// When there is no such program, it may not lose its memory or fails again, or the cluster does not answer.
@@ -82,6 +82,9 @@ impl ServicesNode {
             let service = &change.service;
             let files = self.take_files(service, &change.options).await?;
             let known = self.known(service)?;
+            if has_unusable_log(&known.deployment) {
+                return self.give_up_log(&known.deployment, &change).await;
+            }
             let kind = known.profile.kind;
             if !kind.is_process() {
                 return Err(invalid(format!(
@@ -107,6 +110,29 @@ impl ServicesNode {
             }))
             .await
         })
+    }
+
+    /// Allows the primary to discard a log that does not fit the snapshot, and waits until the service runs.
+    async fn give_up_log(
+        &self,
+        deployment: &Deployment,
+        change: &ServiceChange,
+    ) -> Outcome<ServiceInfo> {
+        let service = &change.service;
+        if !change.may_lose_memory || !change.options.is_empty() {
+            let reason = format!(
+                "the log of {service:?} cannot be used, so a restart loses what came after its last snapshot; to go \
+                 ahead, give --lose-memory and no other option"
+            );
+            return Err(refuse(RemoteCode::Conflict, reason));
+        }
+        let allow = |stored: &mut Deployment| {
+            if has_unusable_log(stored) {
+                stored.problem = Some(LOG_GIVEN_UP.to_owned());
+            }
+        };
+        self.supervisor.context.store.update(deployment, allow).await.map_err(unanswered)?;
+        self.until_running(service).await
     }
 
     /// Has another module take over a service's state; of a WASI program, its scratch files.
@@ -379,6 +405,11 @@ impl ServicesNode {
             }
         }
     }
+}
+
+fn has_unusable_log(deployment: &Deployment) -> bool {
+    let problem = deployment.problem.as_deref().unwrap_or_default();
+    problem.starts_with(LOG_UNUSABLE) || problem == LOG_GIVEN_UP
 }
 
 fn replaced(service: &str) -> RemoteError {

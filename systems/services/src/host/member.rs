@@ -175,6 +175,8 @@ pub(crate) struct Member {
     pub(super) fenced: AtomicU64,
     /// Raised when there is more for the durable log.
     pub(super) unwritten: Notify,
+    /// Why the durable log keeps refusing a write.
+    pub(crate) log_error: Mutex<Option<String>>,
     end: watch::Sender<Option<MemberEnd>>,
     pub(super) requests: mpsc::Sender<(String, SupervisorRequest)>,
     /// Ticks since something happened.
@@ -236,6 +238,7 @@ impl Member {
             exports: Exports::default(),
             fenced: AtomicU64::new(epoch.0),
             unwritten: Notify::new(),
+            log_error: Mutex::default(),
             end: watch::Sender::new(None),
             requests,
             quiet_ticks: AtomicU32::new(0),

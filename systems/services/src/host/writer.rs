@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_pair::{Epoch, Position};
@@ -13,6 +14,9 @@ use crate::state::journal::Journal;
 /// Most bytes of one record.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
+/// A write that fails for no longer, as during an election, does not show in the status.
+const PATIENCE: Duration = Duration::from_secs(3);
+
 /// Works for as long as the replica is here; only a primary has something to write.
 pub(super) async fn write(member: Arc<Member>, journal: Journal) {
     while member.end().is_none() {
@@ -21,15 +25,21 @@ pub(super) async fn write(member: Arc<Member>, journal: Journal) {
             continue;
         };
         let mut backoff = RetryPolicy::ELECTION.backoff();
+        let began = Instant::now();
         let is_written = loop {
             // The very same record again: a longer one could be overwritten by a first try that is late.
             match journal.write(epoch, behind, &entries).await {
                 Ok(is_written) => break is_written,
                 Err(_) if member.end().is_some() => return,
-                Err(error) => tracing::debug!("writing a service's log: {error}"),
+                Err(error) => {
+                    tracing::debug!("writing a service's log: {error}");
+                    *member.log_error.lock() =
+                        (began.elapsed() > PATIENCE).then(|| error.to_string());
+                }
             }
             tokio::time::sleep(backoff.next_pause()).await;
         };
+        *member.log_error.lock() = None;
         // The replica may have handed over meanwhile, and may even lead again.
         if !member.leads() || member.fenced.load(Ordering::Relaxed) != epoch.0 {
             continue;

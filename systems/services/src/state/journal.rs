@@ -11,6 +11,7 @@
 //! since each write asks for its own epoch there: so what was read is all that ever was safe.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -181,15 +182,24 @@ impl Journal {
     }
 
     async fn put(&self, epoch: Epoch, key: String, value: Vec<u8>) -> Result<bool, KvError> {
-        let fenced = CompareTarget::Value(fence_value(epoch));
+        let is_written =
+            self.apply(Some(epoch), Operation::Put(PutRequest::new(key, value))).await?;
+        self.journals.note_write(self.keyspace.group());
+        Ok(is_written)
+    }
+
+    /// False, and without effect, if an epoch is given and is over.
+    async fn apply(&self, epoch: Option<Epoch>, operation: Operation) -> Result<bool, KvError> {
+        let is_fenced_with = |epoch| {
+            let fence = CompareTarget::Value(fence_value(epoch));
+            Compare::new(self.fence_key(), CompareResult::Equal, fence)
+        };
         let request = TxnRequest {
-            compare: vec![Compare::new(self.fence_key(), CompareResult::Equal, fenced)],
-            success: vec![Operation::Put(PutRequest::new(key, value))],
+            compare: Vec::from_iter(epoch.map(is_fenced_with)),
+            success: vec![operation],
             failure: Vec::new(),
         };
-        let answer = self.kv().txn(request).await?;
-        self.journals.note_write(self.keyspace.group());
-        Ok(answer.succeeded)
+        Ok(self.kv().txn(request).await?.succeeded)
     }
 
     /// Tries until the store answers.
@@ -268,12 +278,18 @@ impl Journal {
     /// Removes what a snapshot has: the records before the one that holds the entry behind it.
     pub(crate) async fn forget(&self, up_to: Position) -> Result<(), KvError> {
         let Some(kept) = self.record_of(up_to.next()).await else { return Ok(()) };
-        self.delete_before(kept).await
+        self.delete_before(kept, None).await.map(drop)
     }
 
     /// Removes all entries, once a snapshot has more than they do. The fence stays.
     pub(crate) async fn forget_all(&self) -> Result<(), KvError> {
-        self.delete_before(Position(u64::MAX)).await
+        self.delete_before(Position(u64::MAX), None).await.map(drop)
+    }
+
+    /// Removes all entries although no snapshot has them. False if this epoch is over, whose successor may write new
+    /// entries at the same positions.
+    pub(crate) async fn discard(&self, epoch: Epoch) -> Result<bool, KvError> {
+        self.delete_before(Position(u64::MAX), Some(epoch)).await
     }
 
     /// Removes the whole log of a service that is removed, or needs none any more.
@@ -283,14 +299,15 @@ impl Journal {
         self.forget_all().await
     }
 
-    async fn delete_before(&self, end: Position) -> Result<(), KvError> {
-        self.delete(self.key(Position::ZERO), self.key(end)).await?;
-        self.delete(self.part_key(Position::ZERO, 0), self.part_key(end, 0)).await
+    async fn delete_before(&self, end: Position, epoch: Option<Epoch>) -> Result<bool, KvError> {
+        let records = self.key(Position::ZERO)..self.key(end);
+        let parts = self.part_key(Position::ZERO, 0)..self.part_key(end, 0);
+        Ok(self.delete(records, epoch).await? && self.delete(parts, epoch).await?)
     }
 
     /// In steps: the store bounds what one revision deletes.
-    async fn delete(&self, start: String, end: String) -> Result<(), KvError> {
-        let (key, range_end) = (Bytes::from(start), Bytes::from(end));
+    async fn delete(&self, keys: Range<String>, epoch: Option<Epoch>) -> Result<bool, KvError> {
+        let (key, range_end) = (Bytes::from(keys.start), Bytes::from(keys.end));
         let first = RangeRequest {
             range_end: range_end.clone(),
             limit: DELETE_RECORDS,
@@ -299,14 +316,12 @@ impl Journal {
         };
         loop {
             let found = self.kv().range(first.clone()).await?;
-            let Some(last) = found.kvs.last() else { return Ok(()) };
+            let Some(last) = found.kvs.last() else { return Ok(true) };
             let range_end = if found.more { &last.key } else { &range_end }.clone();
-            self.kv()
-                .delete_range(DeleteRangeRequest {
-                    range_end,
-                    ..DeleteRangeRequest::key(key.clone())
-                })
-                .await?;
+            let step = DeleteRangeRequest { range_end, ..DeleteRangeRequest::key(key.clone()) };
+            if !self.apply(epoch, Operation::DeleteRange(step)).await? {
+                return Ok(false);
+            }
         }
     }
 }

@@ -17,8 +17,7 @@ use crate::methods::{Holds, NOTHING};
 use crate::modules::ModuleLoader;
 use crate::state::journal::Journal;
 use crate::state::{snapshots, transfer};
-use crate::store::Deployment;
-use crate::store::FAILS_AT_START;
+use crate::store::{Deployment, FAILS_AT_START, LOG_GIVEN_UP, LOG_UNUSABLE};
 
 /// How long another node may take to say whether it has a replica.
 const HOLDS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -95,8 +94,14 @@ impl Supervisor {
         if context.store.replace(&deployment.name, *view, next).await != Some(next) {
             return Ok(());
         }
-        let (service, log) =
-            recover(context, deployment, next.epoch, journal.as_ref(), local).await?;
+        let recovered = recover(context, deployment, next.epoch, journal.as_ref(), local).await;
+        if let (Err(problem), Some(journal)) = (&recovered, &journal)
+            && problem.starts_with(LOG_UNUSABLE)
+            && deployment.problem.as_deref() == Some(LOG_GIVEN_UP)
+        {
+            return self.discard_log(deployment, journal, next.epoch).await;
+        }
+        let (service, log) = recovered?;
         if !has_everything {
             self.set_problem(deployment, Some(format!("{STATE_LOST} (epoch {})", next.epoch)))
                 .await;
@@ -112,6 +117,20 @@ impl Supervisor {
         };
         let role = StartRole::Primary { view: next, asked_at, first_entry };
         self.host(deployment.clone(), Start { service, log, role, journal });
+        Ok(())
+    }
+
+    /// Empties a log that a person has given up, so that the next attempt begins with the last snapshot.
+    async fn discard_log(
+        &self,
+        deployment: &Deployment,
+        journal: &Journal,
+        epoch: Epoch,
+    ) -> Result<(), String> {
+        let discarded = journal.discard(epoch).await;
+        if discarded.map_err(|error| format!("its log cannot be discarded: {error}"))? {
+            self.set_problem(deployment, Some(format!("{STATE_LOST} (epoch {epoch})"))).await;
+        }
         Ok(())
     }
 
@@ -214,15 +233,17 @@ async fn recover(
         let log = Log::after(service.mark());
         return Ok((service, log));
     };
+    let unusable = |reason: String| unusable_log(&deployment.name, &reason);
     if !has_snapshot {
-        if journal.end().await?.0 > 0 {
-            return Err("its snapshot is gone; bring it back to /onefold-services with `onefold fs undelete -r`, or from a backup".to_owned());
+        if journal.end().await.map_err(unusable)?.0 > 0 {
+            let reason = "its snapshot is gone; bring it back to /onefold-services with `onefold fs undelete -r`, or from a backup";
+            return Err(unusable(reason.to_owned()));
         }
         let base = service.base().clone();
         let written = snapshots::Writer::default().write(context, deployment, epoch, &base).await;
         written.map_err(|error| format!("its first snapshot cannot be written: {error}"))?;
     }
-    let entries = journal.read(service.mark().position).await?;
+    let entries = journal.read(service.mark().position).await.map_err(unusable)?;
     let repeating = tokio::task::spawn_blocking(move || {
         let mut log = Log::after(service.base().state.mark());
         for entry in entries {
@@ -234,4 +255,12 @@ async fn recover(
         Ok((service, log))
     });
     repeating.await.map_err(|_| "repeating its log failed".to_owned())?
+}
+
+/// A revival or a rollback can set the snapshots back and leave the log, since they are in different groups.
+fn unusable_log(service: &str, reason: &str) -> String {
+    format!(
+        "{LOG_UNUSABLE}: {reason}. If neither newer disks nor a backup can bring its state back, `onefold service \
+         restart {service} --lose-memory` goes on from the last snapshot that is left"
+    )
 }
