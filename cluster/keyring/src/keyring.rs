@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 
 use crate::cache::{Cache, Entry};
 use crate::metrics;
-use crate::records::{Keys, PREFIX, VersionRecord, prefix_of, unavailable};
+use crate::records::{Keys, PREFIX, VersionRecord, prefix_of, unavailable, was_removed};
 use crate::vault::VaultClient;
 
 /// How often Vault is asked about the token, and about each version in use.
@@ -235,5 +235,14 @@ impl Keyring for NodeKeyring {
     async fn version(&self, name: &str, version: &str) -> Result<Key, KeyError> {
         let (_, secret) = self.counted(self.secret(name, Some(version)).await)?;
         Ok(secret)
+    }
+
+    async fn is_lost(&self, name: &str, version: &str) -> Result<bool, KeyError> {
+        if self.known_keys().has(name, version) {
+            return Ok(false);
+        }
+        let system = &self.member.system;
+        let is_stored = Keys::read(system, prefix_of(name)).await?.has(name, version);
+        Ok(!is_stored && !was_removed(system, name, version).await?)
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use onefold_admin::{NamedKey, Secret};
+use onefold_authz::revocation::{Revocation, RevocationList};
 use onefold_files::encryption::KeyError;
 use onefold_kv::{KeyValue, Kv, RangeRequest};
 use onefold_records::schema;
@@ -154,6 +155,11 @@ impl Keys {
         Ok(Self::decode(found.header.revision, &found.kvs))
     }
 
+    /// Whether there is such a version, be its key enabled or not.
+    pub(crate) fn has(&self, name: &str, version: &str) -> bool {
+        self.by_name.get(name).is_some_and(|key| key.versions.contains_key(version))
+    }
+
     /// A version of an enabled key, or its current one, with its id.
     pub(crate) fn usable<'a>(
         &'a self,
@@ -175,6 +181,21 @@ impl Keys {
             found.ok_or_else(|| key.damage.clone().map_or_else(absent, KeyError::Damaged))?;
         Ok((id, found))
     }
+}
+
+/// Whether an administrator has removed a version, by the cluster's list of revocations.
+pub(crate) async fn was_removed(
+    system: &dyn Kv,
+    name: &str,
+    version: &str,
+) -> Result<bool, KeyError> {
+    let table = schema::REVOCATIONS.of::<Revocation>();
+    let stored = table.values(system, Consistency::Linearizable).await.map_err(unavailable)?;
+    let mut list = RevocationList::default();
+    for revocation in stored {
+        list.add(revocation, 0);
+    }
+    Ok(list.named_keys().get(name).is_some_and(|removed| removed.iter().any(|id| id == version)))
 }
 
 pub(crate) fn unavailable(error: impl ToString) -> KeyError {

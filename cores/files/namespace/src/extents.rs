@@ -5,11 +5,12 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use onefold_files_api::attributes::names;
 use onefold_files_api::check::UnreadableFile;
 use onefold_files_api::content::Extent;
 use onefold_files_api::image::{BucketEntry, BucketPlace, Slot, StoredVersion};
 use onefold_files_api::storage::FilesPage;
-use onefold_files_api::{FilePath, FilesError, Version};
+use onefold_files_api::{Attributes, FilePath, FilesError, Version};
 use onefold_types::ChunkId;
 use serde::{Deserialize, Serialize};
 
@@ -30,15 +31,34 @@ pub struct FileExtents {
     pub size: u64,
     /// Its bytes in chunks, without the holes.
     pub extents: Vec<Extent>,
+    /// The named key without which it cannot be read.
+    pub named_key: Option<KeyVersion>,
+}
+
+/// A version of a named key.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct KeyVersion {
+    /// The key, as the file's writer spelled it.
+    pub key_id: String,
+    /// The id of the version.
+    pub version: String,
+}
+
+impl KeyVersion {
+    fn of(attributes: &Attributes) -> Option<Self> {
+        let header = |name| attributes.headers.get(name).cloned();
+        Some(Self { key_id: header(names::NAMED_KEY)?, version: header(names::NAMED_KEY_VERSION)? })
+    }
 }
 
 impl FileExtents {
     fn of(stored: StoredVersion) -> Self {
-        let StoredVersion { slot, version, content, .. } = stored;
+        let StoredVersion { slot, version, info, content, .. } = stored;
         let size = content.size();
         let mut extents = content.extents;
         extents.retain(|extent| !extent.is_zeros());
-        Self { slot, version, size, extents }
+        let named_key = info.and_then(|info| KeyVersion::of(&info.attributes));
+        Self { slot, version, size, extents, named_key }
     }
 
     /// Where the files after it begin.
@@ -94,7 +114,9 @@ impl Query<'_> {
             if let BucketEntry::Version(version) = entry
                 && version.info.is_some()
             {
-                page.files.push(FileExtents::of(version));
+                let file = FileExtents::of(version);
+                bytes += file.named_key.as_ref().map_or(0, |it| it.key_id.len() + it.version.len());
+                page.files.push(file);
             }
             page.next.is_none()
         })?;

@@ -104,7 +104,7 @@ pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;
 pub use description::{Description, Destroys, Need, NewContent, Overwrite, SEALED_SECTORS};
 pub use envelope::{Origin, Presumption, UserAction};
-pub use extents::{ExtentsPage, FileExtents};
+pub use extents::{ExtentsPage, FileExtents, KeyVersion};
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
     GroupState, Intent, IntentKind, Item, Located, Page, Prepare, ROOT, Route, Scope, Selection,

@@ -4,10 +4,12 @@ use std::io::Read;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use onefold_client::kv::DeleteRangeRequest;
+
 use crate::encrypted::has;
 use crate::encrypted::site::Site;
 use crate::etcd_clients::prepared;
-use crate::images::refuses;
+use crate::images::{reach, refuses};
 use crate::importing::{AWS, SCRIPTS};
 use crate::local_cluster::LocalCluster;
 use crate::readme::must;
@@ -165,6 +167,28 @@ fn a_key_in_vault_is_useless_without_vault_and_nodes_start_without_it() {
     restart(&mut site, "");
     site.must(&script("refused 'without --vault-address' s3 all GET data/a"));
     site.until("{ onefold doctor || true; } | grep 'without --vault-address'");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_check_names_the_files_of_a_lost_key_and_not_those_of_a_removed_one() {
+    if !has(&["curl", "python3"]) {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let cluster = LocalCluster::start(here, 1);
+    let run = |commands| must(&cluster, here, &plain_script(&cluster, commands));
+    run(SET_UP);
+    run("for key in lost removed; do onefold s3 kms create $key; put data/$key $key -d text; done
+         for verb in disable remove; do onefold s3 kms $verb removed; onefold fs check; done
+         onefold backup create saved");
+
+    let records = DeleteRangeRequest::prefix("s3/kms/lost/");
+    reach(&cluster).system().delete_range(records).await.expect("the system keyspace answers");
+    run("for n in $(seq 100); do onefold fs check >found || break; sleep 0.1; done
+         grep '/data/lost: the cluster has lost its version' found; absent /data/removed found");
+    run("onefold backup restore saved --path /data/lost --to again --restore-key lost
+         onefold fs check; onefold fs cat /data/lost");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,12 +5,13 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_cipher::Key;
+use onefold_files_api::attributes::names;
 use onefold_files_api::{Attributes, FilesError};
 
 use super::{FileKey, KEY_HEADER};
 
-const ID_HEADER: &str = "x-onefold-sse-kms-key-id";
-const VERSION_HEADER: &str = "x-onefold-sse-kms-version";
+const ID_HEADER: &str = names::NAMED_KEY;
+const VERSION_HEADER: &str = names::NAMED_KEY_VERSION;
 const CONTEXT_HEADER: &str = "x-onefold-sse-kms-context";
 const WRAPPED_HEADER: &str = "x-onefold-sse-kms-wrapped-key";
 
@@ -80,6 +81,14 @@ pub trait Keyring: Send + Sync {
     /// # Errors
     /// When the key cannot be used, or lacks that version.
     async fn version(&self, name: &str, version: &str) -> Result<Key, KeyError>;
+
+    /// Whether a version is gone although nobody has removed it, as after a revival.
+    ///
+    /// # Errors
+    /// When that cannot be found out now.
+    async fn is_lost(&self, _name: &str, _version: &str) -> Result<bool, KeyError> {
+        Ok(false)
+    }
 }
 
 /// The name in a key's id: `NAME`, `alias/NAME`, MinIO's `arn:aws:kms:NAME`, or an ARN of AWS that ends in `key/NAME`

@@ -22,7 +22,7 @@ impl LocalFiles {
     pub fn check(&self, request: CheckRequest) -> BoxFuture<'_, Result<CheckPage, FilesError>> {
         Box::pin(async move {
             self.groups().require(Feature::FileChecks, "the check of files").await?;
-            check(self.host(), &request).await
+            check(self.host(), &*self.keyring, &request).await
         })
     }
 

@@ -8,12 +8,15 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_cipher::Key;
-use onefold_files_namespace::Lookup;
+use onefold_files_client::check::CheckKeys;
+use onefold_files_namespace::{KeyVersion, Lookup};
 
 use super::LocalFiles;
 use crate::api::settings::BucketSetting;
 use crate::api::{Attributes, CopyOptions, FileSystem, FilesError, Request, Response};
-use crate::encryption::{DefaultKey, FileKey, KeyError, Keyring, WrappedKey, WrappingKey, conceal};
+use crate::encryption::{
+    DefaultKey, FileKey, KeyError, Keyring, WrappedKey, WrappingKey, conceal, key_name,
+};
 use crate::mount::Edit;
 
 /// The node's keyring, which is made after its files are opened.
@@ -35,6 +38,17 @@ impl Keyring for KeyringSlot {
 
     async fn version(&self, name: &str, version: &str) -> Result<Key, KeyError> {
         self.get()?.version(name, version).await
+    }
+
+    async fn is_lost(&self, name: &str, version: &str) -> Result<bool, KeyError> {
+        self.get()?.is_lost(name, version).await
+    }
+}
+
+impl CheckKeys for KeyringSlot {
+    async fn has_lost(&self, key: &KeyVersion) -> Result<bool, FilesError> {
+        let Ok(name) = key_name(&key.key_id) else { return Ok(true) };
+        Ok(self.is_lost(name, &key.version).await?)
     }
 }
 

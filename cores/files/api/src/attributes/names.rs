@@ -46,6 +46,10 @@ pub const CHECKSUM_PREFIX: &str = "x-amz-checksum-";
 pub const PART_PREFIX: &str = "x-onefold-part-";
 /// Followed by the names in `docs/formats/encryption.md`.
 pub const ENCRYPTION_PREFIX: &str = "x-onefold-sse-";
+/// The named key that wraps a file's own key, as the writer spelled it.
+pub const NAMED_KEY: &str = "x-onefold-sse-kms-key-id";
+/// The version of that key.
+pub const NAMED_KEY_VERSION: &str = "x-onefold-sse-kms-version";
 /// Followed by the name of an extended attribute. Name and value are in hexadecimal.
 pub const XATTR_PREFIX: &str = "x-onefold-xattr-";
 /// What the names of present and future fields begin with.

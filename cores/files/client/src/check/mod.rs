@@ -6,12 +6,14 @@
 //!                                                                    read the bytes as a reader would
 //! ```
 //!
-//! It relies on nothing that the master believes, and keeps nothing from one page to the next.
+//! A file whose named key is lost is unreadable too. The check relies on nothing that the master believes, and keeps
+//! nothing from one page to the next.
 
 mod schedule;
 mod survey;
 
 use alloc::collections::BTreeSet;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -22,7 +24,7 @@ use onefold_files_api::check::{CheckCursor, CheckPage, CheckRequest, UnreadableF
 use onefold_files_api::content::{Content, pieces};
 use onefold_files_chunkserver::ReplicaReport;
 use onefold_files_host::Host;
-use onefold_files_namespace::{ExtentsPage, FileExtents, Found, Lookup};
+use onefold_files_namespace::{ExtentsPage, FileExtents, Found, KeyVersion, Lookup};
 use onefold_types::{ChunkId, NodeId};
 
 pub use self::schedule::Round;
@@ -53,6 +55,12 @@ pub trait CheckHost: Host {
     ) -> impl Future<Output = Option<Vec<ReplicaReport>>> + Send;
 }
 
+/// What the check needs to know of the cluster's named keys.
+pub trait CheckKeys: Sync {
+    /// Whether a version is gone although nobody has removed it.
+    fn has_lost(&self, key: &KeyVersion) -> impl Future<Output = Result<bool, FilesError>> + Send;
+}
+
 /// What has become of one file.
 enum Verdict {
     Readable,
@@ -66,21 +74,26 @@ enum Verdict {
 ///
 /// # Errors
 /// When there is no such bucket, or its group or the root does not answer.
-pub async fn check(host: &impl CheckHost, request: &CheckRequest) -> Result<CheckPage, FilesError> {
+pub async fn check(
+    host: &impl CheckHost,
+    keys: &impl CheckKeys,
+    request: &CheckRequest,
+) -> Result<CheckPage, FilesError> {
     let mut suspects = BTreeSet::new();
     for _ in 1..ATTEMPTS_MAX {
-        let page = check_once(host, request).await?;
+        let page = check_once(host, keys, request).await?;
         let names: BTreeSet<_> = page.unreadable.iter().map(UnreadableFile::name).collect();
         if names.is_subset(&suspects) {
             return Ok(page);
         }
         suspects = names;
     }
-    check_once(host, request).await
+    check_once(host, keys, request).await
 }
 
 async fn check_once(
     host: &impl CheckHost,
+    keys: &impl CheckKeys,
     request: &CheckRequest,
 ) -> Result<CheckPage, FilesError> {
     let lookup = Lookup::Extents(request.path.clone(), request.from.place.clone());
@@ -89,11 +102,15 @@ async fn check_once(
         listed.files.retain(|file| file.slot.sequence.is_none());
     }
     let survey = Survey::take(host, &listed.files, request.reads_bytes).await?;
+    let lost_keys = lost_keys(keys, &listed.files).await?;
     let deadline = host.now() + READING_TIME;
     let mut page = CheckPage::default();
     for (index, file) in listed.files.iter().enumerate() {
         let needs_reading = request.reads_bytes || !survey.vouches_for_all(&file.extents);
-        if needs_reading {
+        if let Some(key) = file.named_key.as_ref().filter(|key| lost_keys.contains(key)) {
+            let reason = format!("the cluster has lost its version of the key {}", key.key_id);
+            page.unreadable.push(file.unreadable(request.path.bucket(), reason));
+        } else if needs_reading {
             match read_file(host, &survey, request, file, deadline).await {
                 Verdict::Readable => {}
                 Verdict::Unreadable(reason) => {
@@ -117,6 +134,20 @@ async fn check_once(
     }
     page.next = listed.next.map(|place| CheckCursor::new(Some(place), None));
     Ok(page)
+}
+
+async fn lost_keys<'a>(
+    keys: &impl CheckKeys,
+    files: &'a [FileExtents],
+) -> Result<BTreeSet<&'a KeyVersion>, FilesError> {
+    let used: BTreeSet<_> = files.iter().filter_map(|file| file.named_key.as_ref()).collect();
+    let mut lost = BTreeSet::new();
+    for key in used {
+        if keys.has_lost(key).await? {
+            lost.insert(key);
+        }
+    }
+    Ok(lost)
 }
 
 async fn read_file(
