@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use onefold_authz::revocation::{self, REVOCATIONS_MAX, RevocationList, Revoked};
 use onefold_authz::{Permissions, Principal, Role, Subject};
-use onefold_kv::{KeyValue, KvError, RoutedKv};
+use onefold_kv::{KeyValue, Kv, KvError, RoutedKv};
 use onefold_records::schema;
 use onefold_records::{Consistency, View, WatchedCopy};
 use onefold_tls::Revocation;
@@ -412,7 +412,7 @@ impl Latest {
     /// Reads the directory, and ends the connections that lose by it.
     pub(crate) async fn load(
         &self,
-        system: &RoutedKv,
+        system: &dyn Kv,
         consistency: Consistency,
     ) -> Result<Arc<Directory>, KvError> {
         self.directory.load(system, consistency).await

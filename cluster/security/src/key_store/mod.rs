@@ -54,7 +54,16 @@ impl S3Keys {
 
     /// Renews this node's copy.
     pub(crate) async fn load(&self, consistency: Consistency) -> Result<(), KvError> {
-        self.cache.load(&*self.kv, consistency).await.map(drop)
+        self.load_from(&*self.kv, consistency).await
+    }
+
+    /// The same by another way to the system keyspace.
+    pub(crate) async fn load_from(
+        &self,
+        system: &dyn Kv,
+        consistency: Consistency,
+    ) -> Result<(), KvError> {
+        self.cache.load(system, consistency).await.map(drop)
     }
 
     /// Keeps that copy current. Never ends.

@@ -1,6 +1,7 @@
 //! `onefold doctor` names what was done to a real cluster, and its bundle keeps the secrets.
 
 use std::net::TcpListener;
+use std::time::Duration;
 
 use onefold_admin::{MemberReport, ReportParts};
 use onefold_client::Client;
@@ -8,6 +9,7 @@ use onefold_hypervisor::{Machine, Order, is_guest, simulated};
 use onefold_types::NodeId;
 use serde_json::Value;
 
+use crate::encrypted::has;
 use crate::encrypted::site::Site;
 use crate::local_cluster::LocalCluster;
 
@@ -32,6 +34,40 @@ fn a_broken_link_is_named_by_its_ends_whose_workers_are_busy_with_it() {
     let finding = "warning *ports *node 2 has a broken link, and reaches node 3 through node 1";
     site.until(&format!("sleep 3; ({doctor} || :) | grep '{finding}'"));
     site.must("(onefold --endpoint $PEER1 status --workers || :) | grep 'relay-search *busy'");
+}
+
+#[simulated]
+#[test]
+fn a_node_whose_disk_hangs_goes_on_learning_of_removed_keys() {
+    if !is_guest() || !has(&["curl"]) {
+        return;
+    }
+    let mut site = Site::new();
+    for node in 1..=3 {
+        Order::StartOn(Machine(node)).give();
+        site.start(node, "--join $PEER1,$PEER2,$PEER3");
+    }
+    Order::StartOn(Machine::default()).give();
+    let run = |site: &Site, commands: &str| {
+        site.until(&format!(
+            "export ONEFOLD_ENDPOINT=$PEER1
+             s3() {{ /usr/bin/curl -sS --aws-sigv4 aws:amz:us-east-1:s3 -u $1:$1-secret \\
+                 -H x-amz-content-sha256:UNSIGNED-PAYLOAD http://$S33/ >answer; }}
+             {commands}"
+        ))
+    };
+    run(&site, "onefold status");
+    for key in ["first", "second", "third"] {
+        run(&site, &format!("onefold s3 key create --access-key {key} --secret-key {key}-secret"));
+    }
+    run(&site, "s3 first; grep ListAllMyBuckets answer");
+
+    Order::SetSyncTime(Machine(3), Duration::from_secs(600)).give();
+    run(&site, "onefold s3 key remove first; s3 first");
+    site.must("absent ListAllMyBuckets answer");
+    run(&site, "sleep 10; onefold s3 key remove second; s3 second");
+    site.must("grep InvalidAccessKeyId answer");
+    run(&site, "s3 third; grep ListAllMyBuckets answer");
 }
 
 #[simulated]

@@ -4,12 +4,13 @@
 //! from the group's own members and from no record, so this also finds the group that holds the records.
 
 mod search;
+mod stall;
 mod time;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -20,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::search::{Answer, Location, Search};
+use self::stall::StallDetector;
 use self::time::TellTime;
 use crate::command::{AnswerSize, Command};
 use crate::{Group, GroupStatus, ProposeError, propose};
@@ -69,6 +71,8 @@ struct State {
     route: watch::Sender<Route>,
     /// Whether the replica has not applied what another member knew to be committed a poll ago.
     is_lagging: AtomicBool,
+    /// Whether it has not even moved meanwhile, as on a disk that is full or hangs. Then other nodes are read.
+    is_stalled: AtomicBool,
     /// Without a replica: the time that a holder told last, and when by the monotonic clock.
     told_time: Mutex<Option<(ClusterTime, u64)>>,
 }
@@ -82,6 +86,7 @@ impl RoutedGroup {
             is_wanted: watch::Sender::new(true),
             route: watch::Sender::new(Route::Local),
             is_lagging: false.into(),
+            is_stalled: false.into(),
             told_time: Mutex::default(),
             replica,
         });
@@ -158,6 +163,7 @@ impl State {
     /// Asks other nodes where the group is. Never ends.
     async fn locate(&self) {
         let (group, peers) = (self.replica.id(), &self.replica.shared.peers);
+        let mut stall = StallDetector::new(POLL_INTERVAL);
         loop {
             let is_local = *self.route.borrow() == Route::Local;
             let (next, known) = {
@@ -175,6 +181,9 @@ impl State {
             self.search.send_modify(|search| {
                 search.heard(node, answer.ok());
                 search.measure(|holder| peers.distance(holder));
+                let is_stalled =
+                    stall.observe(Instant::now(), self.replica.applied(), search.commit());
+                self.is_stalled.store(is_stalled, Ordering::Relaxed);
             });
             let misses = u32::try_from(self.search.borrow().misses()).unwrap_or(u32::MAX);
             let has_leader = self.replica.leadership().borrow().leader.is_some();
@@ -209,9 +218,10 @@ impl State {
         let is_member = self.is_member(&status, &search);
         // The only voter has nobody to leave its requests to.
         let is_wanted = *self.is_wanted.borrow() || status.voters == [status.node].into();
-        let is_ready = *self.route.borrow() == Route::Local
-            || search.leader().is_none()
-            || has_caught_up(&status);
+        let is_current = *self.route.borrow() == Route::Local || has_caught_up(&status);
+        // Without a leader, the own state is as good as any.
+        let is_ready =
+            search.leader().is_none() || is_current && !self.is_stalled.load(Ordering::Relaxed);
         let is_local = is_member && is_wanted && is_ready;
         publish(
             &self.route,
@@ -249,6 +259,7 @@ impl State {
         let (status, search) = (self.replica.status(), self.search.borrow());
         let is_lagging = status.is_state_lost
             || self.is_lagging.load(Ordering::Relaxed)
+            || self.is_stalled.load(Ordering::Relaxed)
             || self.replica.shared.peers.is_slow(status.node);
         match self.is_member(&status, &search) {
             true if is_lagging => Answer::Lagging(Location::of(&status), status.commit),
