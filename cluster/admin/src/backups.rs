@@ -164,8 +164,6 @@ pub struct BackupCoverage {
     pub is_in_cluster: bool,
     /// Whether the schedule reaches its target with an access key that expires.
     pub has_temporary_key: bool,
-    /// Whether the answering node finds no backup where the schedule has made one.
-    pub is_target_lost: bool,
     /// Whether the schedule's last backup has lost a pack, or a verification has found damage in it.
     pub is_damaged: bool,
 }

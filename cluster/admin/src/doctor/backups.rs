@@ -28,7 +28,8 @@ pub(super) fn judge(cluster: &ClusterReport) -> Option<Finding> {
             failure.node, failure.reason
         )
     });
-    let (severity, problem) = if age_s > allowed_s {
+    let awaits_first = success.is_none() && failure.is_none() && schedule.next.get() > now_ms;
+    let (severity, problem) = if age_s > allowed_s && !awaits_first {
         let why = failed.map(|it| format!(", and {it}")).unwrap_or_default();
         (Failure, format!("no backup has been made for {}{why}", duration(age_s)))
     } else {
@@ -49,12 +50,6 @@ pub(super) fn judge_coverage(cluster: &ClusterReport) -> Vec<Finding> {
         warn(
             "the last backup lies in a bucket of this cluster or in a node's data directory, and would be lost with it",
             "back up to a folder or a store elsewhere",
-        );
-    }
-    if coverage.is_target_lost {
-        warn(
-            "the target of the schedule cannot be read, or has lost its backups",
-            "`onefold backup list TARGET` says why; mount it again, or else set the schedule anew",
         );
     }
     if coverage.is_damaged {

@@ -438,6 +438,9 @@ fn backups_are_named_when_they_fail_or_stay_out() {
     finds(&hourly(Some(70), Some(10)), &[(Warning, "on node 2, has an error: no room")]);
     finds(&hourly(Some(180), None), &[(Failure, "no backup has been made for 3 h")]);
     finds(&hourly(None, Some(10)), &[(Failure, "for 10 h, and the schedule's last run")]);
+    let mut begins_later = hourly(None, None);
+    begins_later.backups.as_mut().expect("it has a schedule").next = Timestamp(NOW_MS + 60_000);
+    finds(&begins_later, &[]);
 }
 
 #[test]

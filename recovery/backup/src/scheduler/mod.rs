@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::{BackupName, Error, Repository, coverage, metrics, next_run};
 use futures::future::join_all;
+use onefold_admin::doctor::{Check, Finding, Severity};
 use onefold_admin::{
     BackupCoverage, BackupFailure, BackupList, BackupPlan, BackupSchedule, BackupSuccess,
     BackupTarget, GetBackupSchedule, ListBackups, ListedBackup, RemoveBackupSchedule,
@@ -130,7 +131,6 @@ impl Scheduler {
     pub async fn coverage(&self) -> Result<BackupCoverage, KvError> {
         let mut coverage = coverage::read(&self.member.system).await?;
         if let Some(found) = &*self.latest.lock() {
-            coverage.is_target_lost = self.is_target_lost.load(Ordering::Relaxed);
             coverage.is_damaged = found.is_damaged && found.record.last_success.is_some();
             coverage.has_temporary_key = matches!(&found.record.plan.target, BackupTarget::S3(s3) if s3.session_token.is_some());
         }
@@ -209,6 +209,18 @@ impl Part for Scheduler {
             &self,
             async |scheduler, worker| scheduler.run(&worker).await,
         );
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        if !self.is_target_lost.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
+        let node = self.member.id;
+        let problem = format!(
+            "on node {node}, the target of the schedule cannot be read, or has lost its backups"
+        );
+        let remedy = "`onefold backup list TARGET` there says why; mount it again, or else set the schedule anew";
+        vec![Finding::new(Severity::Warning, Check::Backups, problem, remedy)]
     }
 
     fn collect_metrics(&self, scope: &mut Scope) {

@@ -3,6 +3,7 @@
 //! Every node lists the backups, since each has its own way to the target. Only the system group's leader looks at packs,
 //! and notices that a person has removed the backup that the last run complained of.
 
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -10,9 +11,11 @@ use onefold_admin::BackupTarget;
 use onefold_kv::KvError;
 use onefold_records::commit;
 use onefold_types::GroupId;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{DAMAGED, HELD, RUNNING, SCHEDULE, Scheduler, StoredSchedule};
+use super::{
+    DAMAGED, HELD, POLL_INTERVAL, RUNNING, SCHEDULE, Scheduler, StoredSchedule, TRY_TIMEOUT,
+};
 use crate::{BackupName, Error, Repository};
 
 /// The pause between two looks at a folder, or at a target that was lost.
@@ -26,6 +29,24 @@ const REST_FACTOR: u32 = 200;
 
 /// Never ends.
 pub(super) async fn run(scheduler: &Scheduler) {
+    let since = || scheduler.latest.lock().as_ref().map(|found| found.record.since);
+    loop {
+        let watched = since();
+        let is_set_anew = async {
+            while since() == watched {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        // A target that hangs must not keep its successor from being watched.
+        tokio::select! {
+            () = watch(scheduler) => {}
+            () = is_set_anew => scheduler.is_target_lost.store(false, Ordering::Relaxed),
+        }
+    }
+}
+
+/// Looks at the target again and again.
+async fn watch(scheduler: &Scheduler) {
     let mut listing_due = Instant::now();
     let mut packs_due = Instant::now();
     let mut examined = None;
@@ -42,7 +63,7 @@ pub(super) async fn run(scheduler: &Scheduler) {
         if Instant::now() < listing_due && !awaits_successor {
             continue;
         }
-        let listing = list(&record).await;
+        let listing = list_patiently(scheduler, &record).await;
         scheduler.is_target_lost.store(listing.is_none(), Ordering::Relaxed);
         let Some(Listing { repository, names, newest: name }) = listing else { continue };
         if is_leader && let Err(error) = end_released_hold(scheduler, &names).await {
@@ -74,6 +95,16 @@ struct Listing {
     repository: Repository,
     names: Vec<BackupName>,
     newest: BackupName,
+}
+
+/// A target that does not answer counts as lost meanwhile. Further attempts would each leave a thread waiting.
+async fn list_patiently(scheduler: &Scheduler, record: &StoredSchedule) -> Option<Listing> {
+    let mut listing = pin!(list(record));
+    if let Ok(listed) = timeout(TRY_TIMEOUT, &mut listing).await {
+        return listed;
+    }
+    scheduler.is_target_lost.store(true, Ordering::Relaxed);
+    listing.await
 }
 
 async fn list(record: &StoredSchedule) -> Option<Listing> {
