@@ -5,6 +5,7 @@
 //! node holds, since a new replica is served from only when it has caught up.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,10 +15,11 @@ use onefold_kv::{AutoCompaction, Feed, KvOptions, KvStore, LocalKv};
 use onefold_membership::Membership;
 use onefold_membership::groups::group_spec;
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
-use onefold_replica::GroupError;
+use onefold_replica::{Group, GroupError, GroupSpec};
 use onefold_tls::Acceptor;
 use onefold_types::{GroupId, NodeId, Revision};
 use onefold_worker::Worker;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::frontend::EtcdFrontend;
@@ -26,6 +28,9 @@ use crate::routes::Routes;
 
 /// Pause between two rounds when nothing has changed: what failed is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Creating a replica takes longer only on a disk that is full or hangs.
+const CREATION_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// What the node was started with for its keyspaces.
 pub struct ReconcileConfig {
@@ -194,7 +199,7 @@ impl Reconciler {
         let feed = Feed::default();
         let machine = Box::new(KvStore::new(feed.clone()));
         let spec = group_spec(group, self.member.id, &record.founders, &record.members, machine);
-        match self.member.host.create_group(spec).await {
+        match self.create_group(spec, &record.name).await {
             Ok(handle) => {
                 tracing::info!(%group, "holds the keyspace {}", record.name);
                 let (peers, interval) =
@@ -214,6 +219,17 @@ impl Reconciler {
                 Err(failure)
             }
         }
+    }
+
+    /// The worker fails while this is overdue, since all other keyspaces wait for it.
+    async fn create_group(&self, spec: GroupSpec, name: &str) -> Result<Group, GroupError> {
+        let mut creating = pin!(self.member.host.create_group(spec));
+        if let Ok(outcome) = timeout(CREATION_TIME_MAX, &mut creating).await {
+            return outcome;
+        }
+        self.worker
+            .fail(&format_args!("the replica of the keyspace {name} waits for this node's disk"));
+        creating.await
     }
 
     async fn destroy(&mut self, group: GroupId) {

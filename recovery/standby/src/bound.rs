@@ -7,8 +7,8 @@ use onefold_worker::Worker;
 
 use crate::site::{HALTED, Site, change};
 
-const REASON: &str = "a standby is further behind than its --lag-max; `onefold standby status` there says why, and \
-     `onefold standby forget` here lifts the limit";
+const REASON: &str = "a standby is further behind than its --lag-max; `onefold standby status` there says why. If it was \
+     promoted, have this cluster follow it; otherwise `onefold standby forget` here lifts the limit";
 
 /// What is to be done: to close, to open, or nothing.
 fn due(member: &Membership, site: &Site) -> Option<bool> {

@@ -139,7 +139,9 @@ pub enum FilesError {
         reason: String,
     },
     /// No node has room for the data.
-    #[error("no space is left for new data: {reason}; add a disk or a node, or remove files")]
+    #[error(
+        "no space is left for new data: {reason}; remove files, or add room where `onefold doctor` says"
+    )]
     NoSpace {
         /// Which nodes were tried.
         reason: String,

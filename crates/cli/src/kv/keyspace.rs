@@ -226,6 +226,11 @@ async fn wait(
             return Ok(found);
         }
         if began.elapsed() > WAIT_MAX {
+            if found.as_ref().is_some_and(|found| found.state == KeyspaceState::Active) {
+                bail!(
+                    "the keyspace {name} exists, but not all nodes serve it yet; `onefold doctor` says what they wait for"
+                );
+            }
             let state = found.map_or("gone", |found| found.state.name());
             bail!(
                 "the keyspace {name} is still {state}; `onefold kv keyspace show {name}` tells more"
