@@ -51,7 +51,7 @@ fn a_node_whose_disk_hangs_goes_on_learning_of_removed_keys() {
     let run = |site: &Site, commands: &str| {
         site.until(&format!(
             "export ONEFOLD_ENDPOINT=$PEER1
-             s3() {{ /usr/bin/curl -sS --aws-sigv4 aws:amz:us-east-1:s3 -u $1:$1-secret \\
+             s3() {{ /usr/bin/curl -sS --aws-sigv4 aws:amz:us-east-1:s3 -u $1:${{2:-$1-secret}} \\
                  -H x-amz-content-sha256:UNSIGNED-PAYLOAD http://$S33/ >answer; }}
              {commands}"
         ))
@@ -60,11 +60,12 @@ fn a_node_whose_disk_hangs_goes_on_learning_of_removed_keys() {
     for key in ["first", "second", "third"] {
         run(&site, &format!("onefold s3 key create --access-key {key} --secret-key {key}-secret"));
     }
-    run(&site, "s3 first; grep ListAllMyBuckets answer");
+    run(&site, "s3 first wrong; grep SignatureDoesNotMatch answer");
 
     Order::SetSyncTime(Machine(3), Duration::from_secs(600)).give();
-    run(&site, "onefold s3 key remove first; s3 first");
-    site.must("absent ListAllMyBuckets answer");
+    // Only for a key that it knows does a node say that the signature is wrong.
+    run(&site, "onefold s3 key remove first; s3 first wrong");
+    site.must("absent SignatureDoesNotMatch answer");
     run(&site, "sleep 10; onefold s3 key remove second; s3 second");
     site.must("grep InvalidAccessKeyId answer");
     run(&site, "s3 third; grep ListAllMyBuckets answer");
