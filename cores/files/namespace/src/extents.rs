@@ -5,7 +5,6 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use onefold_files_api::attributes::names;
 use onefold_files_api::check::UnreadableFile;
 use onefold_files_api::content::Extent;
 use onefold_files_api::image::{BucketEntry, BucketPlace, Slot, StoredVersion};
@@ -46,8 +45,8 @@ pub struct KeyVersion {
 
 impl KeyVersion {
     fn of(attributes: &Attributes) -> Option<Self> {
-        let header = |name| attributes.headers.get(name).cloned();
-        Some(Self { key_id: header(names::NAMED_KEY)?, version: header(names::NAMED_KEY_VERSION)? })
+        let (key_id, version) = attributes.named_key()?;
+        Some(Self { key_id: key_id.into(), version: version.into() })
     }
 }
 

@@ -61,8 +61,8 @@ async fn warn_of_results(client: &Client, servers: &[ServerUsage]) {
         );
     }
     let is_verified = async |server: &ServerUsage| {
-        let all_serve = |disks: Vec<DiskInfo>| !disks.iter().any(|it| it.state.is_out_of_service());
-        server.alive && client.disks(server.node).await.is_ok_and(all_serve)
+        let lacks_one = |disks: Vec<DiskInfo>| disks.iter().any(|it| it.state.is_out_of_service());
+        server.alive && !client.disks(server.node).await.is_ok_and(lacks_one)
     };
     let verdicts = join_all(servers.iter().map(is_verified)).await;
     for (server, _) in servers.iter().zip(verdicts).filter(|(_, is_verified)| !is_verified) {

@@ -24,6 +24,7 @@ use self::search::{Answer, Location, Search};
 use self::stall::StallDetector;
 use self::time::TellTime;
 use crate::command::{AnswerSize, Command};
+use crate::shared::lock;
 use crate::{Group, GroupStatus, ProposeError, propose};
 
 /// How long a call waits at a holder for news, and how often a member asks whether it still is one.
@@ -71,8 +72,8 @@ struct State {
     route: watch::Sender<Route>,
     /// Whether the replica has not applied what another member knew to be committed a poll ago.
     is_lagging: AtomicBool,
-    /// Whether it has not even moved meanwhile, as on a disk that is full or hangs. Then other nodes are read.
-    is_stalled: AtomicBool,
+    /// Where it has stood still meanwhile, as on a disk that is full or hangs. Other nodes are read until it moves.
+    stalled_at: Mutex<Option<LogIndex>>,
     /// Without a replica: the time that a holder told last, and when by the monotonic clock.
     told_time: Mutex<Option<(ClusterTime, u64)>>,
 }
@@ -86,7 +87,7 @@ impl RoutedGroup {
             is_wanted: watch::Sender::new(true),
             route: watch::Sender::new(Route::Local),
             is_lagging: false.into(),
-            is_stalled: false.into(),
+            stalled_at: Mutex::default(),
             told_time: Mutex::default(),
             replica,
         });
@@ -181,9 +182,9 @@ impl State {
             self.search.send_modify(|search| {
                 search.heard(node, answer.ok());
                 search.measure(|holder| peers.distance(holder));
-                let is_stalled =
-                    stall.observe(Instant::now(), self.replica.applied(), search.commit());
-                self.is_stalled.store(is_stalled, Ordering::Relaxed);
+                let applied = self.replica.applied();
+                let is_stalled = stall.observe(Instant::now(), applied, search.commit());
+                *lock(&self.stalled_at) = is_stalled.then_some(applied);
             });
             let misses = u32::try_from(self.search.borrow().misses()).unwrap_or(u32::MAX);
             let has_leader = self.replica.leadership().borrow().leader.is_some();
@@ -220,8 +221,7 @@ impl State {
         let is_wanted = *self.is_wanted.borrow() || status.voters == [status.node].into();
         let is_current = *self.route.borrow() == Route::Local || has_caught_up(&status);
         // Without a leader, the own state is as good as any.
-        let is_ready =
-            search.leader().is_none() || is_current && !self.is_stalled.load(Ordering::Relaxed);
+        let is_ready = search.leader().is_none() || is_current && !self.is_stalled();
         let is_local = is_member && is_wanted && is_ready;
         publish(
             &self.route,
@@ -235,6 +235,11 @@ impl State {
         };
         publish(&self.replica.cell.routed_leadership, leadership);
         !is_local && is_wanted && !self.replica.is_retired() && status.leader.is_some()
+    }
+
+    fn is_stalled(&self) -> bool {
+        let applied = self.replica.applied();
+        *lock(&self.stalled_at) == Some(applied)
     }
 
     fn is_member(&self, status: &GroupStatus, search: &Search) -> bool {
@@ -259,7 +264,7 @@ impl State {
         let (status, search) = (self.replica.status(), self.search.borrow());
         let is_lagging = status.is_state_lost
             || self.is_lagging.load(Ordering::Relaxed)
-            || self.is_stalled.load(Ordering::Relaxed)
+            || self.is_stalled()
             || self.replica.shared.peers.is_slow(status.node);
         match self.is_member(&status, &search) {
             true if is_lagging => Answer::Lagging(Location::of(&status), status.commit),

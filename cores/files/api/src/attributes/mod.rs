@@ -118,6 +118,13 @@ impl Attributes {
         self.headers.get(names::TAGS).map(String::as_str)
     }
 
+    /// The id and the version of the named key that wraps the file's own key.
+    #[doc(hidden)]
+    pub fn named_key(&self) -> Option<(&str, &str)> {
+        let header = |name| self.headers.get(name).map(String::as_str);
+        Some((header(names::NAMED_KEY)?, header(names::NAMED_KEY_VERSION)?))
+    }
+
     /// Sets and removes single headers.
     pub fn apply(&mut self, changes: HeaderChanges) {
         for (name, value) in changes {
