@@ -347,6 +347,7 @@ fn votes_in_c() {
 }
 
 #[test]
+#[ignore = "slow: an unoptimised Cranelift needs minutes for Go's runtime"]
 fn scores_in_go() {
     let mut go = Command::new("go");
     go.env("GOOS", "wasip1").env("GOARCH", "wasm");
