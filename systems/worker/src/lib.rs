@@ -188,7 +188,8 @@ mod tests {
     #[test]
     fn a_worker_fails_until_each_of_its_failing_tasks_has_succeeded_or_ended() {
         let worker = Worker::new("delivery");
-        let (first, second) = (worker.add_task(), worker.add_task());
+        let first = worker.add_task();
+        let second = worker.add_task();
         first.fail(&"refused");
         first.fail(&"refused");
         second.fail(&"refused");
