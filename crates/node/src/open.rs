@@ -23,7 +23,7 @@ use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::status::Storage;
 use onefold_records::Consistency;
 use onefold_repair::open_or_replace_table;
-use onefold_replica::{Group, GroupSpec, Host, HostConfig, StateMachine};
+use onefold_replica::{Group, GroupSpec, Host, HostConfig, HostError, StateMachine};
 use onefold_sandbox::{Mode, Sandbox};
 use onefold_security::Security;
 use onefold_services::{ServicesNode, SystemLeader};
@@ -93,7 +93,14 @@ pub(crate) async fn open(
     let table = decrypted(table, data_dir.vault());
 
     lifecycle.set(Phase::Opening("restoring the groups from the log"));
-    let (host, feeds) = start_groups(config, &data_dir, joined, &log, recovered, &table).await?;
+    let groups = start_groups(config, &data_dir, joined, &log, recovered, &table).await;
+    // Otherwise every start would open the table as intact, and stop at the same place.
+    if let Err(NodeError::Host(HostError::Table(error))) = &groups
+        && error.is_damage()
+    {
+        data_dir.note_table_damage()?;
+    }
+    let (host, feeds) = groups?;
     let has_kept_damage = data_dir.is_table_damaged();
     if has_kept_damage {
         host.tolerate_table_damage();
