@@ -57,7 +57,7 @@ impl S3Keys {
         self.load_from(&*self.kv, consistency).await
     }
 
-    /// The same by another way to the system keyspace.
+    /// Reads the keys into this node's copy through `system`, which may be another node's replica.
     pub(crate) async fn load_from(
         &self,
         system: &dyn Kv,

@@ -62,8 +62,8 @@ pub struct Gaps {
     pub owed: Option<GapCause>,
     /// The last one before that, and when it was announced.
     pub last: Option<(GapCause, Timestamp)>,
-    /// One whose announcement an administrator has skipped. It holds up no event, and is offered to the receiver
-    /// from time to time, which may only have been down.
+    /// A gap whose announcement an administrator has skipped. It holds up no event. The receiver may only have been
+    /// down, so the announcement is offered again from time to time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deferred: Option<GapCause>,
 }

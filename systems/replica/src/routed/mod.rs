@@ -72,7 +72,7 @@ struct State {
     route: watch::Sender<Route>,
     /// Whether the replica has not applied what another member knew to be committed a poll ago.
     is_lagging: AtomicBool,
-    /// Where it has stood still meanwhile, as on a disk that is full or hangs. Other nodes are read until it moves.
+    /// The index at which the replica has stalled, as on a full or hanging disk. Other nodes are read until it moves.
     stalled_at: Mutex<Option<LogIndex>>,
     /// Without a replica: the time that a holder told last, and when by the monotonic clock.
     told_time: Mutex<Option<(ClusterTime, u64)>>,
