@@ -213,3 +213,14 @@ pub enum NodeError {
         reason: String,
     },
 }
+
+impl NodeError {
+    /// The damage of the table that has stopped the groups. It has to be noted in the data directory, or every start
+    /// would open the table as intact, and stop at the same place.
+    pub(crate) fn table_damage(&self) -> Option<&TableError> {
+        match self {
+            Self::Host(HostError::Table(error)) if error.is_damage() => Some(error),
+            _ => None,
+        }
+    }
+}

@@ -23,7 +23,7 @@ use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::status::Storage;
 use onefold_records::Consistency;
 use onefold_repair::open_or_replace_table;
-use onefold_replica::{Group, GroupSpec, Host, HostConfig, HostError, StateMachine};
+use onefold_replica::{Group, GroupSpec, Host, HostConfig, StateMachine};
 use onefold_sandbox::{Mode, Sandbox};
 use onefold_security::Security;
 use onefold_services::{ServicesNode, SystemLeader};
@@ -94,10 +94,7 @@ pub(crate) async fn open(
 
     lifecycle.set(Phase::Opening("restoring the groups from the log"));
     let groups = start_groups(config, &data_dir, joined, &log, recovered, &table).await;
-    // Otherwise every start would open the table as intact, and stop at the same place.
-    if let Err(NodeError::Host(HostError::Table(error))) = &groups
-        && error.is_damage()
-    {
+    if groups.as_ref().is_err_and(|error| error.table_damage().is_some()) {
         data_dir.note_table_damage()?;
     }
     let (host, feeds) = groups?;

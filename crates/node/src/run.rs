@@ -176,8 +176,7 @@ async fn serve(
 
     notify(NodeEvent::Stopping { within: stop::time_allowed(&parts.systems) });
     let data_dir = &parts.monitoring.local.storage.data_dir;
-    if let Err(NodeError::Host(HostError::Table(error))) = &outcome
-        && error.is_damage()
+    if outcome.as_ref().is_err_and(|error| error.table_damage().is_some())
         && let Err(error) = data_dir.write(DataDir::note_table_damage).await
     {
         tracing::warn!("the next start will not know of the damage: {error}");
@@ -204,11 +203,9 @@ fn is_alone(data_dir: &DataDir) -> bool {
 
 /// Replaces the advice of a damaged table to start the other nodes, where there are none.
 fn with_advice(error: NodeError, config: &NodeConfig, is_alone: bool) -> NodeError {
-    match error {
-        NodeError::Host(HostError::Table(damage)) if is_alone && damage.is_damage() => {
-            RepairError::of_only_table(&config.data_dir, &damage).into()
-        }
-        other => other,
+    match error.table_damage() {
+        Some(damage) if is_alone => RepairError::of_only_table(&config.data_dir, damage).into(),
+        _ => error,
     }
 }
 

@@ -57,6 +57,20 @@ fn flipped_bits_in_the_log_the_identity_and_the_table_cost_nothing() {
 
 #[simulated]
 #[test]
+fn damage_that_shows_only_when_the_groups_are_restored_stops_one_start_and_no_more() {
+    let mut site = Site::new();
+    site.found(1, "");
+    site.until("onefold kv put a apple");
+    site.stop(1);
+    // The first file has the records of the groups, which opening the table does not read.
+    damage(&site, "n1/table/data/store/keyspaces/1/tables/1", 60, 0xff);
+    site.refuses(&Site::start_command(1, "--tls"), "is damaged");
+    site.found(1, "");
+    site.until("onefold kv get a | grep apple");
+}
+
+#[simulated]
+#[test]
 fn a_lost_batch_costs_only_what_the_table_lacks_and_that_needs_consent() {
     let mut site = filled("");
     site.stop(1);
