@@ -90,7 +90,7 @@ fn count(loads: &BTreeMap<NodeId, usize>, node: NodeId) -> usize {
 }
 
 /// So many active nodes that answer and may vote, by their `rank`, which is given the number of a node's replicas.
-/// Among equals the order of each group begins with another node.
+/// Among equals the order of each group begins with another node. Those whose disks take no writes come last.
 ///
 /// The cluster's own groups count as the planner of replicas counts them, or it would move the new group at once.
 fn emptiest(
@@ -112,7 +112,7 @@ fn emptiest(
     let first = (catalog.next_group().get() % nodes.len().max(1) as u64) as usize;
     nodes.rotate_left(first);
     // Stable: the turn decides among equals.
-    nodes.sort_by_key(|node| rank(*node, count(&all, *node)));
+    nodes.sort_by_key(|node| (world.stalled.contains_key(node), rank(*node, count(&all, *node))));
     world.registry.locations().choose(&[], &nodes, wanted).into_iter().collect()
 }
 
@@ -180,6 +180,17 @@ mod tests {
             assert_eq!(catalog.all[&name].founders.is_disjoint(&own), number < 6);
         }
         assert_eq!(loads(catalog.all.values()).len(), 24);
+    }
+
+    #[test]
+    fn a_node_whose_disk_takes_no_writes_founds_nothing_while_others_can() {
+        let mut world = world(4);
+        world.stalled.insert(NodeId(2), 30);
+        let mut catalog = Catalog::default();
+        for name in ["a", "b"] {
+            create(&mut catalog, &world, name);
+            assert_eq!(catalog.all[name].founders, set(&[1, 3, 4]));
+        }
     }
 
     #[test]
