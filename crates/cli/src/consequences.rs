@@ -72,7 +72,10 @@ pub fn consequence(command: &Command) -> Option<String> {
             ServiceCommand::Remove { name, .. } => {
                 format!("removes the service {name} with its state")
             }
-            ServiceCommand::Restart { name, relaunch }
+            ServiceCommand::Restart { name, lose_log: true, .. } => {
+                format!("gives up what the service {name} has done since its last snapshot")
+            }
+            ServiceCommand::Restart { name, relaunch, .. }
             | ServiceCommand::Upgrade { name, relaunch, .. }
                 if relaunch.lose_memory =>
             {

@@ -189,8 +189,8 @@ impl Client {
         module: Bytes,
     ) -> Result<ServiceInfo, ClientError> {
         change.upload = upload_for(&module);
-        let ServiceChange { service, options, may_lose_memory, upload, .. } = &change;
-        if options.is_empty() && !may_lose_memory && upload.is_none() {
+        let ServiceChange { service, options, may_lose_memory, may_lose_log, upload, .. } = &change;
+        if options.is_empty() && !may_lose_memory && !may_lose_log && upload.is_none() {
             return self.ask_with::<UpgradeService>(service, module, DEPLOY_TIMEOUT).await;
         }
         self.ask_with_module::<UpgradeServiceWith>(&Tagged::new(&change), service, *upload, module)

@@ -72,6 +72,10 @@ pub struct ServiceChange {
     pub options: Vec<OptionChange>,
     /// Whether the memory of a WASI program may be discarded. Its scratch files stay.
     pub may_lose_memory: bool,
+    /// Whether a restart may discard the unusable log of a durable service, and with it all that came after the last
+    /// snapshot.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub may_lose_log: bool,
     /// The module of an upgrade, unless that is the body of the call. The client sets it.
     pub upload: Option<UploadId>,
 }

@@ -92,6 +92,9 @@ pub enum ServiceCommand {
     Restart {
         /// Its name.
         name: String,
+        /// Take a durable service whose log cannot be used back to its last snapshot. All that came later is lost.
+        #[arg(long)]
+        lose_log: bool,
         #[command(flatten)]
         relaunch: RelaunchArgs,
     },
@@ -186,8 +189,10 @@ pub async fn run(
             let upgrading = client.upgrade_service_with(change, module);
             show::outcome(with_progress(client, &name, upgrading).await?, client, format).await?;
         }
-        ServiceCommand::Restart { name, relaunch } => {
-            let info = client.restart_service(relaunch.change(client, &name).await?).await?;
+        ServiceCommand::Restart { name, lose_log, relaunch } => {
+            let mut change = relaunch.change(client, &name).await?;
+            change.may_lose_log = lose_log;
+            let info = client.restart_service(change).await?;
             show::outcome(info, client, format).await?;
         }
         ServiceCommand::Set { name, change } => {

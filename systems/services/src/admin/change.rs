@@ -119,10 +119,10 @@ impl ServicesNode {
         change: &ServiceChange,
     ) -> Outcome<ServiceInfo> {
         let service = &change.service;
-        if !change.may_lose_memory || !change.options.is_empty() {
+        if !change.may_lose_log || !change.options.is_empty() {
             let reason = format!(
                 "the log of {service:?} cannot be used, so a restart loses what came after its last snapshot; to go \
-                 ahead, give --lose-memory and no other option"
+                 ahead, give --lose-log and change no option"
             );
             return Err(refuse(RemoteCode::Conflict, reason));
         }
@@ -359,6 +359,11 @@ impl ServicesNode {
         kind: ServiceKind,
         change: &ServiceChange,
     ) -> Outcome<ServiceOptions> {
+        if change.may_lose_log {
+            return Err(invalid(
+                "--lose-log is only for the restart of a service whose log cannot be used",
+            ));
+        }
         let options = self.preview(self.stored_options(known).await?, &change.options).await?;
         options.check_for(kind, known.deployment.protocol).map_err(invalid)?;
         Ok(options)

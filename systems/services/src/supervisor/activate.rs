@@ -261,6 +261,6 @@ async fn recover(
 fn unusable_log(service: &str, reason: &str) -> String {
     format!(
         "{LOG_UNUSABLE}: {reason}. If neither newer disks nor a backup can bring its state back, `onefold service \
-         restart {service} --lose-memory` goes on from the last snapshot that is left"
+         restart {service} --lose-log` goes on from the last snapshot that is left"
     )
 }
