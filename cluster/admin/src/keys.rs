@@ -24,8 +24,9 @@ methods! {
     870 pub DescribeS3Keys "s3.key_describe" () => Tagged<S3KeyDetailsList>, Read on User;
     /// Gives a key a name that says what it is for.
     871 pub NameS3Key "s3.key_name" (String, String) => (), Write on User;
-    /// Makes a successor with the rights of a key, which goes on working for so many seconds.
-    872 pub RotateS3Key "s3.key_rotate" (String, u64) => S3Key, Write on User;
+    /// Makes a successor with the rights of a key, which goes on working for so many seconds. The caller draws the
+    /// successor's secret, by which a repetition of the call is known.
+    872 pub RotateS3Key "s3.key_rotate" (String, u64, String) => S3Key, Write on User;
     /// Says of an access key and a secret whether they work here, or did.
     873 pub MatchS3Key "s3.key_match" (String, String) => S3KeyMatch, Administer on Cluster;
 }

@@ -5,9 +5,20 @@ use std::time::Duration;
 use onefold_admin::{
     DescribeS3Keys, MatchS3Key, NameS3Key, RotateS3Key, S3Key, S3KeyDetailsList, S3KeyMatch,
 };
+use onefold_transport::Method;
 use onefold_types::tagged::Tagged;
+use ring::rand::{SecureRandom, SystemRandom};
 
 use crate::{Client, ClientError};
+
+/// In hexadecimal digits, a secret is then as long as those of AWS.
+const SECRET_BYTES: usize = 20;
+
+fn draw_secret() -> String {
+    let mut bytes = [0; SECRET_BYTES];
+    SystemRandom::new().fill(&mut bytes).expect("the system has random numbers");
+    bytes.map(|byte| format!("{byte:02x}")).concat()
+}
 
 impl Client {
     /// The names, dates and last uses of the access keys.
@@ -35,7 +46,19 @@ impl Client {
         access_key: &str,
         overlap: Duration,
     ) -> Result<S3Key, ClientError> {
-        self.ask::<RotateS3Key>(&(access_key.to_owned(), overlap.as_secs())).await
+        self.ask::<RotateS3Key>(&(access_key.to_owned(), overlap.as_secs(), draw_secret())).await
+    }
+
+    /// Makes a call that creates a key. Unless that is named, a repetition would leave a second one.
+    pub(crate) async fn ask_for_key<M: Method>(
+        &self,
+        request: &M::Request,
+        is_named: bool,
+    ) -> Result<M::Response, ClientError> {
+        if is_named {
+            return self.ask::<M>(request).await;
+        }
+        self.ask_once::<M>(request).await
     }
 
     /// Whether an access key has this secret, or had it.

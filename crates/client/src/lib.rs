@@ -103,6 +103,11 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// Whether the request was sent and not answered, so that it may have been carried out.
+    pub fn is_unanswered(&self) -> bool {
+        matches!(self, Self::Call(error) if error.remote_code().is_none() && !error.is_unsent())
+    }
+
     fn has_code(&self, code: RemoteCode) -> bool {
         matches!(self, Self::Call(error) if error.remote_code() == Some(code))
     }
@@ -371,7 +376,8 @@ impl Client {
     /// # Errors
     /// When the cluster refuses it, or no node answers.
     pub async fn create_user_key(&self, user: &str, key: NewS3Key) -> Result<S3Key, ClientError> {
-        self.ask::<CreateUserKey>(&(user.to_owned(), key)).await
+        let is_named = key.access_key.is_some();
+        self.ask_for_key::<CreateUserKey>(&(user.to_owned(), key), is_named).await
     }
 
     /// How far an upgrade is.
@@ -477,7 +483,7 @@ impl Client {
     /// # Errors
     /// When the key's name or secret is not allowed, or no node answers.
     pub async fn create_s3_key(&self, key: NewS3Key) -> Result<S3Key, ClientError> {
-        self.ask::<CreateS3Key>(&key).await
+        self.ask_for_key::<CreateS3Key>(&key, key.access_key.is_some()).await
     }
 
     /// Creates an access key of an account, or replaces the one of that name.
@@ -485,7 +491,7 @@ impl Client {
     /// # Errors
     /// When the account's or the key's name or the secret is not allowed, or no node answers.
     pub async fn create_account_key(&self, key: NewAccountKey) -> Result<S3Key, ClientError> {
-        self.ask::<CreateAccountKey>(&key).await
+        self.ask_for_key::<CreateAccountKey>(&key, key.key.access_key.is_some()).await
     }
 
     /// The accounts of the S3 API that have keys, with these.
@@ -547,6 +553,12 @@ impl Client {
         decoded::<M, T>(&self.ask::<M>(request).await?)
     }
 
+    /// As [`Self::ask`] for a request that must not be carried out twice. It fails when an answer is lost.
+    async fn ask_once<M: Method>(&self, request: &M::Request) -> Result<M::Response, ClientError> {
+        let persistence = Persistence::UntilDoubt { rounds: ROUNDS };
+        self.ask_until::<M>(request, Bytes::new(), ADMIN_TIMEOUT, persistence).await
+    }
+
     async fn ask_with<M: Method>(
         &self,
         request: &M::Request,
@@ -554,6 +566,16 @@ impl Client {
         timeout: Duration,
     ) -> Result<M::Response, ClientError> {
         let persistence = Persistence::AtLeast { rounds: ROUNDS, time: Duration::ZERO };
+        self.ask_until::<M>(request, body, timeout, persistence).await
+    }
+
+    async fn ask_until<M: Method>(
+        &self,
+        request: &M::Request,
+        body: Bytes,
+        timeout: Duration,
+        persistence: Persistence,
+    ) -> Result<M::Response, ClientError> {
         // What one node refuses, another one would refuse, too.
         let attempts = Attempts { class: Class::Call, timeout, persistence, is_final: |_| true };
         Ok(self.nodes.call::<M>(request, body, attempts).await?.response)

@@ -39,8 +39,8 @@ impl Client {
     /// Gives up events that wait for a webhook. Its receiver is told of the gap.
     ///
     /// # Errors
-    /// When there are none, or the bucket has no leader.
+    /// When there are none, the bucket has no leader, or the answer is lost: a repetition would skip a second event.
     pub async fn skip_events(&self, skip: &EventSkip) -> Result<(), ClientError> {
-        self.ask::<SkipEvents>(&Tagged::new(skip)).await
+        self.ask_once::<SkipEvents>(&Tagged::new(skip)).await
     }
 }

@@ -134,17 +134,23 @@ pub(super) async fn rotate(
     control: &AccessControl,
     access_key: &str,
     overlap_s: u64,
+    secret_key: String,
 ) -> Result<S3Key, RemoteError> {
     control.cluster.require_feature(Feature::KeyRotation, "rotating an access key").await?;
     if overlap_s > OVERLAP_SECONDS_MAX {
         return invalid("--overlap is at most 90d");
     }
+    let mut successors = control.keys.successors(access_key).await?;
+    // A failover can keep the end of a key, and lose its successor.
+    let has_successor = !successors.is_empty();
+    successors.retain(|(_, key)| key.secret_key == secret_key && key.expires_s.is_none());
+    if let Some((name, made_by_earlier_attempt)) = successors.pop() {
+        return Ok(made_by_earlier_attempt.reveal(&name));
+    }
     if let Some(user) = control.keys.of_users().await?.get(access_key) {
         check_room(control, user).await?;
     }
-    let drawn = draw(NewS3Key::default())?;
-    // A failover can keep the end of a key, and lose its successor.
-    let has_successor = control.keys.has_successor(access_key).await?;
+    let drawn = draw(NewS3Key { secret_key: Some(secret_key), ..NewS3Key::default() })?;
     let change = |known: Option<StoredKey>| {
         let mut key = known.ok_or_else(|| absent(access_key))?;
         if key.expires_s.is_some() && has_successor || key.has_expired() {

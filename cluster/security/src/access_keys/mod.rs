@@ -42,8 +42,8 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     router.answer(NameS3Key, control, async |control, (key, name)| {
         changes::set_name(&control, &key, name).await
     });
-    router.answer(RotateS3Key, control, async |control, (key, overlap_s)| {
-        propagated(&control, changes::rotate(&control, &key, overlap_s)).await
+    router.answer(RotateS3Key, control, async |control, (key, overlap_s, secret_key)| {
+        propagated(&control, changes::rotate(&control, &key, overlap_s, secret_key)).await
     });
     router.answer(RemoveS3Key, control, async |control, key| {
         propagated(&control, remove(&control, &key)).await

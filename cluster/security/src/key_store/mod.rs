@@ -89,14 +89,17 @@ impl S3Keys {
         }))
     }
 
-    /// Whether another key acts as this one does.
-    pub(crate) async fn has_successor(&self, access_key: &str) -> Result<bool, KeyError> {
-        let all = self.all().await?;
+    /// The other keys that act as this one does, with their names.
+    pub(crate) async fn successors(
+        &self,
+        access_key: &str,
+    ) -> Result<Vec<(String, StoredKey)>, KeyError> {
+        let mut all = self.all().await?;
         let own = all.iter().find(|(name, _)| name == access_key);
-        let first = own.and_then(|(_, key)| key.acts_as.as_deref()).unwrap_or(access_key);
-        Ok(all
-            .iter()
-            .any(|(name, key)| name != access_key && key.acts_as.as_deref() == Some(first)))
+        let first =
+            own.and_then(|(_, key)| key.acts_as.as_deref()).unwrap_or(access_key).to_owned();
+        all.retain(|(name, key)| name != access_key && key.acts_as.as_ref() == Some(&first));
+        Ok(all)
     }
 
     /// Creates the cluster's first key, once in its life; `None` when that was done before or there

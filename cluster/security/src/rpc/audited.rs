@@ -49,7 +49,7 @@ fn of_access(rules: &mut AuditRules) {
         CreateAccountKey(new) => (new.account, new.key.access_key),
         CreateUserKey((user, new)) => (user, new.access_key),
         NameS3Key(named) => named,
-        RotateS3Key(rotation) => rotation,
+        RotateS3Key((access_key, overlap_s, _)) => (access_key, overlap_s),
         RemoveS3Key(access_key) => access_key,
         SetObjectOwnership(name) => name?,
     }
@@ -126,7 +126,11 @@ fn why_not_imported(response: Result<SettingOutcome, String>) -> Option<String> 
 }
 
 fn of_change(change: &ServiceChange) -> Value {
-    with_options(&change.service, &change.options)
+    let mut details = with_options(&change.service, &change.options);
+    if change.may_lose_log {
+        details["lose_log"] = json!(true);
+    }
+    details
 }
 
 /// Plain variables are left out like secrets, since people put passwords into them.

@@ -6,7 +6,7 @@ use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use onefold_admin::words::duration;
 use onefold_admin::{Deliveries, EventSkip, ReportParts, Secret, Webhook};
-use onefold_client::Client;
+use onefold_client::{Client, ClientError};
 use serde::Serialize;
 use serde_json::json;
 
@@ -114,7 +114,13 @@ pub async fn run(command: WebhookCommand, client: &Client, format: Format) -> an
             skip.webhook = name;
             skip.bucket = bucket.trim_matches('/').to_owned();
             skip.all = all;
-            client.skip_events(&skip).await?;
+            let skipped = client.skip_events(&skip).await;
+            if skipped.as_ref().is_err_and(ClientError::is_unanswered) {
+                eprintln!(
+                    "warning: it may have been skipped; see `onefold s3 webhook status` before you try again"
+                );
+            }
+            skipped?;
             let text = if all { "skipped all events that waited" } else { "skipped one record" };
             print_outcome(format, &skip, text)
         }

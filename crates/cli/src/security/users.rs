@@ -8,7 +8,7 @@ use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use onefold_admin::{Explanation, Grant, Holder, NetworkGrant, RightsChange, User};
 use onefold_authz::s3::Policy;
-use onefold_client::Client;
+use onefold_client::{Client, ClientError};
 use onefold_tls::Role;
 use serde_json::json;
 
@@ -207,6 +207,12 @@ pub async fn run(command: UserCommand, client: &Client, format: Format) -> anyho
             // Asked first, since it may be the caller who is removed.
             let known_keys = revoke::keys_known_to(client, &name).await;
             let removed = client.remove_user(&name).await;
+            if removed.as_ref().is_err_and(ClientError::is_unanswered) {
+                eprintln!(
+                    "warning: removing your own user ends your connection. {name} may be removed, and bucket \
+                     policies may still name that user; have an administrator run the command again"
+                );
+            }
             let was_there = removed.map_err(|error| revoke::advise_at_standby(error, &name))?;
             print_removal(was_there, "user", &name, format)?;
             revoke::warn_of_keys(&name, &known_keys);

@@ -3,6 +3,7 @@
 // Nothing of a test can be reached from outside it.
 #![allow(unreachable_pub)]
 
+mod access_keys;
 mod account_limits;
 mod addresses;
 mod aws;

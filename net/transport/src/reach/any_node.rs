@@ -62,6 +62,11 @@ pub enum Persistence {
         /// The time since the call began.
         time: Duration,
     },
+    /// After so many rounds, or at the first attempt that may have got through: the request must not be repeated.
+    UntilDoubt {
+        /// How often each node was asked.
+        rounds: usize,
+    },
 }
 
 /// What one of the nodes answered.
@@ -119,7 +124,8 @@ impl AnyNode {
         self.0.preferred.load(Relaxed)
     }
 
-    /// Calls one node after the other until one answers. The request must be harmless to repeat.
+    /// Calls one node after the other until one answers. The request must be harmless to repeat, unless it is
+    /// tried [until there is doubt](Persistence::UntilDoubt).
     ///
     /// # Errors
     /// A final one at once. Else, when it is given up, that of the last attempt that may have got
@@ -190,7 +196,7 @@ impl<'a> Tour<'a> {
         }
         let timeout = match attempts.persistence {
             Persistence::Within(time) => attempts.timeout.min(time),
-            Persistence::AtLeast { .. } => attempts.timeout,
+            Persistence::AtLeast { .. } | Persistence::UntilDoubt { .. } => attempts.timeout,
         };
         Ok(Self {
             nodes,
@@ -233,6 +239,9 @@ impl<'a> Tour<'a> {
             }
             Persistence::AtLeast { rounds, time } => {
                 ends_round && self.failures / count >= rounds && self.began.elapsed() >= time
+            }
+            Persistence::UntilDoubt { rounds } => {
+                !matches!(doubt(&error), Doubt::Refused) || self.failures >= rounds * count
             }
         };
         if is_over {
@@ -306,6 +315,13 @@ mod tests {
         let (address, timeout) = (String::new(), Duration::ZERO);
         let lost = CallError::TimedOut { address, method: "", timeout, unsent: false };
         assert!(matches!(fail(&nodes(2), TWICE, lost).await.1, CallError::TimedOut { .. }));
+    }
+
+    #[tokio::test]
+    async fn a_request_that_must_not_be_repeated_goes_on_only_after_refusals() {
+        let once = Attempts { persistence: Persistence::UntilDoubt { rounds: 1 }, ..TWICE };
+        assert_eq!(fail(&nodes(3), once, remote(RemoteCode::Overloaded)).await.0, [0, 1, 2]);
+        assert_eq!(fail(&nodes(3), once, remote(RemoteCode::DeadlineExceeded)).await.0, [0]);
     }
 
     #[tokio::test]

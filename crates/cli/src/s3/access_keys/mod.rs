@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use onefold_admin::{NewAccountKey, NewS3Key, S3Key};
-use onefold_client::Client;
+use onefold_client::{Client, ClientError};
 
 use crate::near_name::suggestion;
 use crate::output::{Format, print_outcome};
@@ -146,6 +146,11 @@ async fn create(arguments: CreateArgs, client: &Client, global: &Global) -> anyh
         None => client.create_s3_key(new).await,
         Some(account) => client.create_account_key(NewAccountKey { account, key: new }).await,
     };
+    if key.as_ref().is_err_and(ClientError::is_unanswered) {
+        eprintln!(
+            "warning: the key may have been created; if `onefold s3 key list` shows it, remove it"
+        );
+    }
     let key = key.map_err(crate::usage::if_invalid)?;
     print_key(&key, global.format())?;
     if has_existed && draws_secret {
