@@ -26,6 +26,8 @@ methods! {
     546 pub GiveWay "standby.give_way" Following => (), Administer on Cluster;
     /// The files that a standby lacks, or lacked when it was promoted, because its primary could not read them.
     547 pub GetUncopied "standby.uncopied" () => Tagged<Missing>, Administer on Cluster;
+    /// From a promoted standby to its former primary: it has taken that one's place.
+    548 pub NoteSuccessor "standby.note_successor" ClusterId => (), Administer on Cluster;
 }
 
 /// The shortest time from one round to the next, in milliseconds.

@@ -1,21 +1,40 @@
 //! The primary's part: it takes no writes while a standby is further behind than was chosen.
+//!
+//! The leader of the system group then closes every group. Until that is done, each node holds its own writes back:
+//! after a restart, a group may have its leader long before that.
 
-use onefold_image::{Cluster, ImageError, Loader};
+use std::time::Duration;
+
+use onefold_image::{Cluster, ImageError, Loader, Step};
 use onefold_membership::Membership;
-use onefold_types::{Revision, Timestamp};
+use onefold_types::Revision;
 use onefold_worker::Worker;
+use tokio::time::Instant;
 
+use crate::api::Standby;
 use crate::site::{HALTED, Site, change};
 
 const REASON: &str = "a standby is further behind than its --lag-max; `onefold standby status` there says why. If it was \
      promoted, have this cluster follow it; otherwise `onefold standby forget` here lifts the limit";
 
+/// How long it is until a standby is too far behind, unless that reports. Nothing without a bound.
+fn time_left(member: &Membership, site: &Site) -> Option<Duration> {
+    let end_of = |standby: &Standby| Some(standby.holds.get().saturating_add(standby.lag_max_ms?));
+    let end = site.standbys.iter().filter_map(end_of).min().filter(|_| site.order.is_none())?;
+    Some(Duration::from_millis(end.saturating_sub(member.time().latest().get())))
+}
+
+/// Has this node's writes wait from when a standby is too far behind until the cluster refuses them. Answers how long
+/// that is away.
+pub(crate) fn set_write_deadline(member: &Membership, site: &Site) -> Option<Duration> {
+    let left = time_left(member, site).filter(|left| !(left.is_zero() && site.is_wholly_halted));
+    member.host.set_write_deadline(left.and_then(|left| Instant::now().checked_add(left)));
+    left
+}
+
 /// What is to be done: to close, to open, or nothing.
 fn due(member: &Membership, site: &Site) -> Option<bool> {
-    let now = member.time().latest();
-    let lag_ms = |holds: Timestamp| now.get().saturating_sub(holds.get());
-    let is_late =
-        site.standbys.iter().any(|it| it.lag_max_ms.is_some_and(|most| lag_ms(it.holds) > most));
+    let is_late = time_left(member, site).is_some_and(|left| left.is_zero());
     (site.order.is_none() && (is_late || site.is_halted)).then_some(is_late)
 }
 
@@ -35,8 +54,10 @@ pub(crate) async fn keep(
     let Some(mut is_late) = due(member, &Site::read(cluster.system()).await?) else {
         return Ok(());
     };
-    change(cluster.system(), Revision::ZERO, vec![HALTED.put(&true)]).await?;
+    change(cluster.system(), Revision::ZERO, vec![HALTED.put(&false)]).await?;
     loader.close_data(REASON).await?;
+    // Through the loader, since a later one may have opened the cluster again.
+    loader.apply(Step::txn(vec![HALTED.put(&true)])).await?;
     worker.recover();
     if is_late {
         tracing::warn!("no writes are taken: {REASON}");
@@ -46,6 +67,7 @@ pub(crate) async fn keep(
         let Some(still) = due(member, &Site::read(cluster.system()).await?) else { return Ok(()) };
         is_late = still;
     }
+    loader.apply(Step::txn(vec![HALTED.put(&false)])).await?;
     loader.open().await?;
     tracing::info!("writes are taken again");
     change(cluster.system(), Revision::ZERO, vec![HALTED.delete()]).await

@@ -25,8 +25,8 @@ use crate::loss::Loss;
 use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
-    FORMER, HALTED, LOGINS, Moment, ORDER, Order, STANDBYS, STATE, STOPPED, Site, State, Wish,
-    change, now,
+    FORMER, HALTED, LOGINS, Moment, ORDER, Order, STANDBYS, STATE, STOPPED, SUCCESSORS, Site,
+    State, Wish, change, now,
 };
 use crate::stage::{self, Stage};
 use crate::survey::{self, Surveyor};
@@ -140,7 +140,12 @@ impl Follower {
         }
         self.loader.close(REASON).await?;
         let state = State { is_closed: true, ..self.state.clone() };
-        let as_primary = vec![STANDBYS.delete_all(), FORMER.delete_all(), HALTED.delete()];
+        let as_primary = vec![
+            STANDBYS.delete_all(),
+            FORMER.delete_all(),
+            SUCCESSORS.delete_all(),
+            HALTED.delete(),
+        ];
         self.save(state, as_primary).await.map(|()| true)
     }
 
@@ -592,7 +597,17 @@ impl Follower {
         self.loader.open().await?;
         tracing::info!("the cluster is a standby no more, and takes writes");
         let link = &self.order.following.primary;
-        let former = FORMER.record(link.cluster).put(link);
-        self.change(vec![ORDER.delete(), former, Unfinished::note(None)]).await
+        let mut changes =
+            vec![ORDER.delete(), FORMER.record(link.cluster).put(link), Unfinished::note(None)];
+        if is_planned {
+            // The other site has all so far. If it never ends a round, that has to show, and the bound has to hold.
+            let standby = Standby {
+                cluster: link.cluster,
+                holds: now(),
+                lag_max_ms: self.order.following.lag_max_ms,
+            };
+            changes.push(STANDBYS.record(link.cluster).put(&standby));
+        }
+        self.change(changes).await
     }
 }

@@ -27,6 +27,7 @@ pub mod metrics;
 pub mod missing;
 pub mod orders;
 pub mod propagation;
+mod second_primary;
 mod server;
 mod site;
 mod stage;
@@ -38,7 +39,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 pub use mark::standbys_not_upgraded;
-pub use server::{SecondPrimary, StandbyServer};
+pub use second_primary::SecondPrimary;
+pub use server::StandbyServer;
 pub use site::{current_status, status};
 
 /// How often the records are read.

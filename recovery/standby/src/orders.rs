@@ -15,7 +15,8 @@ use crate::api::{
 };
 use crate::deadlock::Newer;
 use crate::site::{
-    FORMER, ORDER, Order, STANDBYS, STATE, STOPPED, Site, State, Wish, change, now, status,
+    FORMER, ORDER, Order, STANDBYS, STATE, STOPPED, SUCCESSORS, Site, State, Wish, change, now,
+    status,
 };
 
 /// How long the other site may take to say how it is.
@@ -163,8 +164,25 @@ pub async fn switch(cluster: &Cluster, back: Link) -> Outcome {
             "{error}; bring it back, or, if it is lost, run `onefold standby promote`"
         ));
     }
+    if order.following.lag_max_ms.is_some() {
+        check_way_back(cluster, &order.following.primary.reach()?).await?;
+    }
     change(cluster.system(), ordered, vec![ORDER.put(&Order { wish: Wish::Switch(back), ..order })])
         .await
+}
+
+/// Refuses a switch after which the bound on the lag would stop all writes, since the other site could not follow.
+async fn check_way_back(standby: &Cluster, primary: &Cluster) -> Outcome {
+    let own = Image::look(standby).await?;
+    let other = Image::look(primary).await?;
+    let fits = own.manifest().check_target(other.manifest());
+    tokio::join!(own.release(), other.release());
+    fits.or_else(|_| {
+        refused(
+            "the primary has not finished its upgrade and could not follow this site, so --lag-max would stop all \
+             writes; run `onefold upgrade finish` there first",
+        )
+    })
 }
 
 /// See [`Promote`](crate::api::Promote).
@@ -236,8 +254,26 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
     if site.order.is_some() {
         return Ok(());
     }
-    let record = STANDBYS.record(standby.cluster).put(&standby);
-    change(system, site.ordered, vec![record, STOPPED.record(standby.cluster).delete()]).await
+    let writes = vec![
+        STANDBYS.record(standby.cluster).put(&standby),
+        STOPPED.record(standby.cluster).delete(),
+        SUCCESSORS.record(standby.cluster).delete(),
+    ];
+    change(system, site.ordered, writes).await
+}
+
+/// See [`NoteSuccessor`](crate::api::NoteSuccessor).
+///
+/// # Errors
+/// When the cluster does not answer.
+pub async fn note_successor(system: &dyn Kv, successor: ClusterId) -> Outcome {
+    let site = Site::read(system).await?;
+    // Who has forgotten a standby has let it go.
+    let is_known = site.standbys.iter().any(|standby| standby.cluster == successor);
+    if !is_known || site.order.is_some() || site.successors.contains(&successor) {
+        return Ok(());
+    }
+    change(system, site.ordered, vec![SUCCESSORS.record(successor).put(&successor)]).await
 }
 
 /// See [`Forget`](crate::api::Forget).
@@ -246,7 +282,11 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
 /// When the cluster does not answer.
 pub async fn forget(system: &dyn Kv, standby: ClusterId) -> Outcome {
     let site = Site::read(system).await?;
-    let records = vec![STANDBYS.record(standby).delete(), FORMER.record(standby).delete()];
+    let records = vec![
+        STANDBYS.record(standby).delete(),
+        FORMER.record(standby).delete(),
+        SUCCESSORS.record(standby).delete(),
+    ];
     change(system, site.ordered, records).await
 }
 

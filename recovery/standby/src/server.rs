@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::FutureExt;
+use futures::future::{BoxFuture, join};
 use onefold_admin::{StandbyLag, StandbyProgress};
 use onefold_image::server::{own_cluster, require_level};
 use onefold_image::{Cluster, ImageError};
@@ -13,32 +14,29 @@ use onefold_membership::level::UpgradeGuard;
 use onefold_metrics::Scope;
 use onefold_part::{AuditRules, Part, Workers, audit};
 use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::GroupId;
 use onefold_types::retry::RetryPolicy;
 use onefold_types::tagged::Tagged;
-use onefold_types::{ClusterId, GroupId};
 use onefold_worker::{Priority, Worker};
 use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::{
-    Follow, Forget, GetStandby, GetUncopied, GiveWay, Promote, Report, Status, Switch,
+    Follow, Forget, GetStandby, GetUncopied, GiveWay, NoteSuccessor, Promote, Report, Status,
+    Switch,
 };
+use crate::second_primary::{self, SecondPrimary};
 use crate::site::{Site, describe, status};
 use crate::{POLL_INTERVAL, Services, bound, follower, mark, metrics, orders};
 
-/// How often the status is read for the metrics.
+/// How often the status is read for the metrics, and for the deadline of writes.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A former primary is often gone for good, and holds up each `doctor` for this long.
-const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The same while that deadline is near, or has passed.
+const DEADLINE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Another cluster that takes writes, although only one of the two should.
-#[derive(Clone, Copy, Debug)]
-pub enum SecondPrimary {
-    /// This cluster has taken its place.
-    Former(ClusterId),
-    /// It has taken its place back from this cluster.
-    Successor(ClusterId),
-}
+/// A node that cannot read the status for this long after its start takes its cluster to have no bound on the lag.
+const FIRST_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node's part in replication between two sites.
 pub struct StandbyServer {
@@ -48,8 +46,9 @@ pub struct StandbyServer {
 }
 
 impl StandbyServer {
-    /// A server that does nothing until its worker runs.
+    /// A server that does nothing until its worker runs. The node's writes wait for that.
     pub fn new(member: Arc<Membership>, services: Box<dyn Services>) -> Self {
+        member.host.set_write_deadline(Some(Instant::now()));
         Self { member, services, latest: Mutex::default() }
     }
 
@@ -71,28 +70,13 @@ impl StandbyServer {
         Ok(site.lags())
     }
 
-    /// The cluster whose place this one has taken, if that takes writes too. It does when it returns after a
-    /// promotion, is rolled back to before a switch, or was promoted while this one was away.
+    /// The other cluster, if both are primaries. They are when the former primary returns after a promotion, is rolled
+    /// back to before a switch, or was promoted while this one was away.
     ///
     /// # Errors
     /// When no replica of the system group answers, or the other cluster refuses the call.
     pub async fn second_primary(&self) -> Result<Option<SecondPrimary>, ImageError> {
-        let mut site = Site::read_here(&self.member.system).await?;
-        let Some(link) = site.former_primary.take().filter(|_| site.order.is_none()) else {
-            return Ok(None);
-        };
-        let other = link.reach()?;
-        let answer =
-            tokio::time::timeout(FORMER_PRIMARY_TIMEOUT, other.ask::<GetStandby>(&())).await;
-        let Ok(status) = answer else { return Ok(None) };
-        let status = status?;
-        if status.cluster != link.cluster || status.following.is_some() {
-            return Ok(None);
-        }
-        if status.is_successor_of(&describe(self.member.cluster, site)) {
-            return Ok(Some(SecondPrimary::Successor(link.cluster)));
-        }
-        Ok(Some(SecondPrimary::Former(link.cluster)))
+        second_primary::find(&self.member).await
     }
 
     /// Keeps the status for the metrics current, and does the cluster's part, as a standby or as the primary of
@@ -102,18 +86,36 @@ impl StandbyServer {
     }
 
     async fn poll_status(&self) {
-        loop {
-            if let Ok(site) = Site::read_here(&self.member.system).await {
-                *self.latest.lock() = Some(describe(self.member.cluster, site));
+        let first = async {
+            while self.read_status().await.is_err() {
+                sleep(POLL_INTERVAL).await;
             }
-            tokio::time::sleep(STATUS_INTERVAL).await;
+        };
+        if timeout(FIRST_STATUS_TIMEOUT, first).await.is_err() {
+            self.member.host.set_write_deadline(None);
         }
+        loop {
+            let left = self.read_status().await.ok().flatten();
+            let pause = left.map_or(STATUS_INTERVAL, |left| left / 2);
+            sleep(pause.clamp(DEADLINE_INTERVAL, STATUS_INTERVAL)).await;
+        }
+    }
+
+    /// Answers how far away the deadline of writes is.
+    async fn read_status(&self) -> Result<Option<Duration>, ImageError> {
+        let site = Site::read_here(&self.member.system).await?;
+        let left = bound::set_write_deadline(&self.member, &site);
+        *self.latest.lock() = Some(describe(self.member.cluster, site));
+        Ok(left)
     }
 
     async fn replicate_while_leading(&self, services: &dyn Services, worker: &Worker) {
         let member = &self.member;
         let cluster = own_cluster(member);
-        let work = || Box::pin(replicate(&cluster, member, services, worker));
+        let work = || {
+            let replicating = Box::pin(replicate(&cluster, member, services, worker));
+            join(replicating, Box::pin(second_primary::tell_former(member))).map(drop)
+        };
         worker.while_leading(member.group(GroupId::SYSTEM).leadership(), work).await;
     }
 }
@@ -141,6 +143,9 @@ impl Part for StandbyServer {
                 require_level(&member).await?;
             }
             orders::report(&member.system, standby).await.map_err(to_remote)
+        });
+        router.answer(NoteSuccessor, member, async |member, successor| {
+            orders::note_successor(&member.system, successor).await.map_err(to_remote)
         });
         router.answer(Switch, member, async |member, back| {
             orders::switch(&own_cluster(&member), back).await.map_err(to_remote)
@@ -201,7 +206,7 @@ async fn replicate(
                 RetryPolicy::BACKGROUND.longest()
             }
         };
-        tokio::time::sleep(pause).await;
+        sleep(pause).await;
     }
 }
 
@@ -219,7 +224,7 @@ async fn carry_out_order(
     }
     let changed = async {
         while Site::read_here(system).await?.ordered == site.ordered {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     };

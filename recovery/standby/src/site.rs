@@ -17,6 +17,7 @@ pub(crate) const ORDER: Record<Order> = schema::STANDBY_ORDER.of();
 pub(crate) const STATE: Record<State> = schema::STANDBY_STATE.of();
 pub(crate) const STANDBYS: Table<Standby> = schema::STANDBYS.of();
 pub(crate) const FORMER: Table<Link> = schema::FORMER_PRIMARY.of();
+pub(crate) const SUCCESSORS: Table<ClusterId> = schema::SUCCESSORS.of();
 pub(crate) const STOPPED: Table<bool> = schema::STOPPED_STANDBYS.of();
 pub(crate) const LOGINS: Table<Timestamp> = schema::STANDBY_LOGINS.of();
 pub(crate) const HALTED: Record<bool> = schema::HALTED.of();
@@ -89,9 +90,14 @@ pub(crate) struct Site {
     pub(crate) ordered: Revision,
     pub(crate) state: State,
     pub(crate) standbys: Vec<Standby>,
+    /// Whether some of the cluster may refuse writes for a standby's sake.
     pub(crate) is_halted: bool,
+    /// Whether all of it does.
+    pub(crate) is_wholly_halted: bool,
     /// The cluster whose place this one has taken.
     pub(crate) former_primary: Option<Link>,
+    /// The standbys that have taken its place, and told it so.
+    pub(crate) successors: Vec<ClusterId>,
     /// The ids of the standbys that have stopped.
     stopped: BTreeSet<String>,
     /// When the logins of standbys expire, by their ids.
@@ -111,7 +117,11 @@ impl Site {
     async fn read_as(system: &dyn Kv, consistency: Consistency) -> Result<Self, ImageError> {
         let request = consistency.of(RangeRequest::prefix(schema::STANDBY.prefix));
         let records = system.range(request).await?.kvs;
-        let mut site = Self { is_halted: HALTED.among(&records).is_some(), ..Self::default() };
+        let mut site = Self::default();
+        if let Some(halted) = HALTED.among(&records) {
+            site.is_halted = true;
+            site.is_wholly_halted = halted.value == Some(true);
+        }
         if let Some(order) = ORDER.among(&records) {
             site.ordered = order.revision;
             site.order = Some(value_of(order)?);
@@ -124,6 +134,8 @@ impl Site {
                 site.standbys.push(value_of(standby)?);
             } else if let Some(former) = FORMER.decode(record) {
                 site.former_primary = Some(value_of(former)?);
+            } else if let Some(successor) = SUCCESSORS.decode(record) {
+                site.successors.push(value_of(successor)?);
             } else if let Some(login) = LOGINS.decode(record) {
                 site.logins.insert(LOGINS.name_of(&login).to_owned(), value_of(login)?);
             } else if let Some(stopped) = STOPPED.decode(record) {
@@ -147,11 +159,14 @@ impl Site {
         Some(progress)
     }
 
-    /// Of each standby that has reported here.
+    /// Of each standby that has reported here, and is not known to have been promoted since.
     pub(crate) fn lags(&self) -> Vec<StandbyLag> {
         let now = now();
         let mut lags = Vec::new();
         for standby in &self.standbys {
+            if self.successors.contains(&standby.cluster) {
+                continue;
+            }
             let mut lag = StandbyLag::default();
             lag.cluster = standby.cluster;
             lag.lag_ms = now.get().saturating_sub(standby.holds.get());

@@ -84,6 +84,18 @@ impl Group {
         propose::via_leader(&self.shared, &self.cell, self.leadership(), command, deadline).await
     }
 
+    /// Waits while the node's [deadline for writes](crate::Host::set_write_deadline) has passed. Whoever proposes has
+    /// to call this, since only the state machine's driver knows which commands are users' writes.
+    ///
+    /// # Errors
+    /// The reason in words, when it is not moved in time.
+    pub async fn pass_write_deadline(&self, wait_max: Duration) -> Result<(), &'static str> {
+        if self.shared.write_deadline.pass(wait_max).await {
+            return Ok(());
+        }
+        Err("a standby may be further behind than its --lag-max; see `onefold standby status`")
+    }
+
     /// The voters whose full data directories keep the group from growing; mostly none. Whoever proposes has to
     /// ask, since only the state machine's driver knows which commands take room.
     pub fn blocked_by_full(&self) -> Vec<NodeId> {

@@ -110,6 +110,11 @@ impl Host {
         *self.shared.full_nodes.write() = nodes;
     }
 
+    /// Has users' writes wait from this time on, until it is set anew; see [`Group::pass_write_deadline`].
+    pub fn set_write_deadline(&self, deadline: Option<Instant>) {
+        self.shared.write_deadline.set(deadline);
+    }
+
     /// Enters the host's methods and messages into the node's router.
     pub fn register(&self, router: &mut Router) {
         let shared = self.shared.clone();

@@ -88,6 +88,7 @@ pub(crate) fn start(
         confirming: Counter::default(),
         lives: watch::Sender::default(),
         full_nodes: Default::default(),
+        write_deadline: Default::default(),
         clocks: Mutex::default(),
         is_time_reversible: false.into(),
         config,

@@ -49,8 +49,7 @@ pub(super) fn second_primary(cluster: ClusterId) -> Finding {
 
 /// This cluster was away when the other one was promoted, and lacks what that has acknowledged since.
 pub(super) fn successor(cluster: ClusterId) -> Finding {
-    let problem =
-        format!("cluster {cluster} has taken the place of this one, which takes writes too");
+    let problem = format!("cluster {cluster} was promoted, and has taken the place of this one");
     let remedy = format!(
         "keep clients away from this cluster, save what `onefold standby missing` lists there, and then have this \
          cluster follow that one; if both are meant to take writes, run `onefold standby forget {cluster}`"

@@ -182,7 +182,7 @@ pub struct ClusterReport {
     pub standby_lags: Vec<StandbyLag>,
     /// The cluster whose place this one has taken, if that takes writes too. Part `health`.
     pub second_primary: Option<ClusterId>,
-    /// The cluster that has taken its place back from this one, while both take writes. Part `health`.
+    /// The cluster that has taken the place of this one, while both are primaries. Part `health`.
     pub successor: Option<ClusterId>,
 
     /// The services. Part `services`.

@@ -60,7 +60,7 @@ pub struct Description<'a> {
     /// It goes to the group that has its bucket at the time, and not to one that its sender has chosen.
     pub follows_bucket: bool,
     /// It changes what users see, so a namespace that is closed refuses it.
-    pub(crate) is_of_user: bool,
+    pub is_of_user: bool,
     /// What journals give as the reason for its changes.
     pub(crate) cause: ChangeCause,
     /// Journals name the client that has asked for it.

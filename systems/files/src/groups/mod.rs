@@ -34,7 +34,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_files_client::router::{Groups, Router, Survey};
 use onefold_files_namespace::{
-    Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer, not_yet,
+    Command, Declined, Description, Found, Located, Lookup, ROOT, Reply, decode_answer, not_yet,
 };
 use onefold_replica::{Consistency, Group, Route, RoutedGroup};
 use onefold_transport::{Peers, Sessions};
@@ -323,9 +323,14 @@ impl Groups for NamespaceGroups {
             if let Some(why) = self.declined_if_lost(&access, || command.bucket())? {
                 return Ok(Reply::Declined(why));
             }
+            let Description { is_of_user, has_small_answer, .. } = command.describe();
+            if is_of_user {
+                let passed = self.routed.replica().pass_write_deadline(DEADLINE).await;
+                passed.map_err(|reason| FilesError::Unavailable { reason: reason.to_owned() })?;
+            }
             let refusal = self.refusal(group, command)?;
             let encoded = self.encode(refusal.as_ref().unwrap_or(command)).await?;
-            let size = answer_size(command.describe().has_small_answer);
+            let size = answer_size(has_small_answer);
             decode_answer(&access.propose(encoded, tag, size).await?)
         })
     }

@@ -195,7 +195,7 @@ impl LocalKv {
     /// # Errors
     /// When it is refused, or the group does not answer.
     pub async fn load(&self, load: Load, tag: SessionTag) -> Result<bool, KvError> {
-        self.for_caller(Caller::Trusted, Some(tag)).write(load).await
+        self.for_caller(Caller::Trusted, Some(tag)).propose(load).await
     }
 
     /// As [`load`](Self::load), where the cluster's level has [`CountedLoads`](onefold_types::Feature::CountedLoads).
@@ -204,7 +204,7 @@ impl LocalKv {
     /// # Errors
     /// Those of [`load`](Self::load).
     pub async fn load_counted(&self, load: Load, tag: SessionTag) -> Result<bool, KvError> {
-        self.for_caller(Caller::Trusted, Some(tag)).write(CountedLoad(load)).await
+        self.for_caller(Caller::Trusted, Some(tag)).propose(CountedLoad(load)).await
     }
 
     /// How many loads have replaced the history, as far as this replica knows.

@@ -30,6 +30,15 @@ const DISKS_FULL: KvError = KvError::NoSpace { quota_bytes: 0 };
 impl LocalKv {
     /// Has the group make a change, once if the request has a session.
     pub(crate) async fn write<C: Change>(&self, change: C) -> Result<C::Response, KvError> {
+        if self.group() != GroupId::SYSTEM {
+            let passed = self.inner.group.pass_write_deadline(REQUEST_TIMEOUT).await;
+            passed.map_err(|reason| KvError::Unavailable { reason: reason.to_owned() })?;
+        }
+        self.propose(change).await
+    }
+
+    /// As [`write`](Self::write), also after the node's deadline for writes.
+    pub(super) async fn propose<C: Change>(&self, change: C) -> Result<C::Response, KvError> {
         change.check()?;
         let size = if change.may_answer_much() { AnswerSize::Any } else { AnswerSize::Small };
         let is_refused = change.may_grow() && self.are_disks_full();

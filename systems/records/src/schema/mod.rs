@@ -190,7 +190,9 @@ schema! {
     STANDBY_LOGINS: Prefix<Json> = "standby/login/", Stays;
     /// In a primary: the link to the cluster whose place it has taken.
     FORMER_PRIMARY: Prefix<Json> = "standby/former/", Stays;
-    /// In a primary: exists while it may be closed for a standby's sake.
+    /// In a primary: the standbys that have taken its place, and told it so.
+    SUCCESSORS: Prefix<Json> = "standby/successor/", Stays;
+    /// In a primary: exists while it may be closed for a standby's sake, and is true while all of it is.
     HALTED: Key<Json> = "standby/halted", Stays;
 
     // Disasters

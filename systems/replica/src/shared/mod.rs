@@ -11,6 +11,7 @@ pub(crate) mod queue;
 pub(crate) mod rounds;
 pub(crate) mod transfers;
 pub(crate) mod work;
+pub(crate) mod write_deadline;
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -32,6 +33,7 @@ use self::inbox::Inbox;
 use self::maintenance::Maintenance;
 use self::rounds::Rounds;
 use self::transfers::Transfers;
+use self::write_deadline::WriteDeadline;
 use crate::clock;
 use crate::liveness::LivenessMap;
 use crate::replicated_time::Clocks;
@@ -59,6 +61,7 @@ pub(crate) struct Shared {
     pub(crate) lives: watch::Sender<LivenessMap>,
     /// The nodes whose data directories are full, this one included.
     pub(crate) full_nodes: RwLock<BTreeSet<NodeId>>,
+    pub(crate) write_deadline: WriteDeadline,
     pub(crate) counters: Arc<NodeCounters>,
     /// Commands that this node proposed, or was sent, and whose outcome somebody waits for.
     pub(crate) awaited: Counter,
