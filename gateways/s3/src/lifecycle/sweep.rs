@@ -10,6 +10,7 @@ use onefold_files::{
     FilesError, ListRequest, RemoveCondition, RemoveTarget, Setting, VersionEntry, VersionedFiles,
     VersionsRequest,
 };
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::Worker;
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +21,8 @@ use crate::tags::Tags;
 const SWEEP_PERIOD: Duration = Duration::from_secs(60 * 60);
 /// From the start of a node to its first sweep: nodes that are started again and again sweep all the same.
 const FIRST_SWEEP: Duration = Duration::from_secs(5 * 60);
+/// The pauses after sweeps that have failed.
+const RETRIES: RetryPolicy = RetryPolicy::doubling(Duration::from_secs(30), SWEEP_PERIOD);
 /// Pause after a page, so that a sweep leaves most of the cluster to its users.
 const PAGE_PAUSE: Duration = Duration::from_millis(100);
 
@@ -32,6 +35,7 @@ pub async fn expire(
     shutdown: CancellationToken,
 ) {
     let mut pause = FIRST_SWEEP;
+    let mut backoff = RETRIES.backoff();
     loop {
         tokio::select! {
             () = tokio::time::sleep(pause) => pause = SWEEP_PERIOD,
@@ -45,12 +49,15 @@ pub async fn expire(
         let sweeping = sweep(&*files, 0, PAGE_PAUSE);
         let Some(swept) = shutdown.run_until_cancelled(sweeping).await else { return };
         match swept {
-            Ok(0) => worker.recover(),
             Ok(removed) => {
                 worker.recover();
-                tracing::info!(removed, "what had expired was removed");
+                backoff.reset();
+                if removed > 0 {
+                    tracing::info!(removed, "what had expired was removed");
+                }
             }
             Err(error) => {
+                pause = backoff.next_pause();
                 // Operators see a worker's error, and may not know the names of buckets.
                 worker.fail(
                     &"some of what has expired could not be removed; the node's log says why",
