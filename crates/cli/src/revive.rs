@@ -73,7 +73,8 @@ pub async fn run(arguments: ReviveArgs, client: &Client, format: Format) -> anyh
 async fn accept_rollback(client: &Client, format: Format) -> anyhow::Result<()> {
     let was_rolled_back = client.accept_rollback().await?;
     let text = if was_rolled_back {
-        "the rollback is accepted; chunks that no file refers to are deleted after the undelete period"
+        "the rollback is accepted; chunks that no file refers to are deleted after the undelete period\n\
+         users, access keys and rights that were removed in the lost time may be back; remove them again"
     } else {
         "the cluster knows of no rollback, so nothing was changed"
     };

@@ -66,6 +66,7 @@ pub use crate::health::GetSupportBundle as GetDossier;
 pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     let mut findings = rollbacks::judge(report);
     findings.extend(status::judge(report));
+    findings.extend(rollbacks::judge_unaccepted(report));
     findings.extend(rollbacks::judge_recovered(report));
     findings.extend(cluster::judge(report));
     findings.extend(machines::judge(report));

@@ -7,14 +7,17 @@ use onefold_types::{GroupId, NodeId, RECOVERED_PREFIX};
 use super::{Check, Finding, Severity};
 use crate::{ClusterReport, Rollback};
 
-const FORK_REMEDY: &str = "keep all data directories. If older disks were attached by mistake, attach the right ones. \
-    Otherwise run `onefold backup create rescued --data-dir DIR --allow-missing` on the node that has stopped, restore \
-    what you need from that backup, and only then run `onefold node repair --renew --data-dir DIR --join RUNNING_NODE` \
-    there. If no node has stopped and groups have no leader, run `onefold node revive`. If that node is gone for good, `onefold node revive --accept-rollback` gives its writes up";
+const FORK_REMEDY: &str = "keep all data directories. If older disks were attached by mistake, attach the right \
+    ones. Otherwise remove again the users, access keys and rights that were removed since, run `onefold backup \
+    create rescued --data-dir DIR --allow-missing` on the node that has stopped, restore what you need from that \
+    backup, and only then run `onefold node repair --renew --data-dir DIR --join RUNNING_NODE` there. If no node has \
+    stopped and groups have no leader, run `onefold node revive`. If that node is gone for good, `onefold node \
+    revive --accept-rollback` gives its writes up";
 
-const ROLLBACK_REMEDY: &str = "start the nodes on their newest data directories, which brings the lost writes back, or \
-    restore those from a backup or a standby. After that, or if no copy is left, run `onefold node revive \
-    --accept-rollback`, which gives up what is still missing";
+const ROLLBACK_REMEDY: &str = "start the nodes on their newest data directories, which brings the lost writes back, \
+    or restore those from a backup or a standby, and remove again the users, access keys and rights that were \
+    removed since. After that, or if no copy is left, run `onefold node revive --accept-rollback`, which gives up \
+    what is still missing";
 
 /// Nodes that hold another history, groups that have lost writes, and metadata of files that is older than the chunks.
 pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
@@ -49,6 +52,19 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         found.push(failure(problem.to_owned(), ROLLBACK_REMEDY));
     }
     found
+}
+
+/// A fork whose node has been renewed or removed since, so that nothing else tells of the rollback.
+pub(super) fn judge_unaccepted(cluster: &ClusterReport) -> Option<Finding> {
+    let is_gone = |node| cluster.nodes.iter().all(|member| member.node != node);
+    let mut forks = cluster.rollbacks.iter();
+    let has_fork =
+        forks.any(|rollback| matches!(*rollback, Rollback::ForkOf(node) if is_gone(node)));
+    let problem = "machines were started from older disks or snapshots, and that rollback is not accepted yet";
+    let remedy = "remove again the users, access keys and rights that were removed since those disks, and check the \
+                  retention of backups; then run `onefold node revive --accept-rollback`";
+    (has_fork && forked_nodes(cluster).is_empty())
+        .then(|| Finding::new(Severity::Warning, Check::Replicas, problem.to_owned(), remedy))
 }
 
 /// Keyspaces and buckets that a rollback or a revival has left without a name of their own.

@@ -135,12 +135,9 @@ fn a_durable_service_whose_snapshot_was_set_back_goes_on_from_it_once_it_is_told
     site.until(&through(stale, &format!("node revive --lost {}", Vec::from_iter(lost).join(","))));
 
     let restart = through(stale, "service restart tally");
-    site.until(&format!(
-        "({} || :) | grep 'restart tally --lose-memory'",
-        through(stale, "doctor")
-    ));
-    site.refuses(&restart, "loses what came after its last snapshot");
-    site.must(&format!("{restart} --lose-memory"));
+    site.until(&format!("({} || :) | grep 'restart tally --lose-log'", through(stale, "doctor")));
+    site.refuses(&format!("{restart} --lose-memory"), "loses what came after its last snapshot");
+    site.must(&format!("{restart} --lose-log"));
     site.until(&count);
 }
 
@@ -185,6 +182,33 @@ fn buckets_that_a_rolled_back_root_does_not_know_are_found_again() {
 
     site.until("(onefold doctor || true) | grep 'older data directories'");
     site.until("for b in aaa bbb; do onefold fs cat /$b/note | grep $b; done");
+}
+
+#[simulated]
+#[test]
+fn readers_of_a_journal_get_a_gap_when_a_rollback_is_accepted() {
+    let mut site = Site::of_three("--namespace-groups 1");
+    site.until("onefold fs groups | grep files/1");
+    site.until("onefold status; onefold fs mkdir /docs; echo old | onefold fs put - /docs/a");
+    kill_and(&mut site, &[1, 2], SAVE);
+    start(&mut site, &[1, 2], "");
+    site.until("echo lost | onefold fs put - /docs/a; onefold kv put a lost; onefold status");
+    site.stop(3);
+    kill_and(&mut site, &[1, 2], ROLL_BACK);
+    start(&mut site, &[1, 2], "");
+    site.until("echo new | onefold fs put - /docs/a; onefold kv put a new");
+    site.start(3, "");
+    site.until(
+        "grep '^error.*another history' n3.log; (onefold doctor || :) | grep 'another history'",
+    );
+    site.must("onefold node remove 3 --force");
+    site.until("(onefold doctor || :) | grep 'not accepted yet'");
+
+    let end = site.must("onefold fs watch /docs --no-wait --output json");
+    let end: Value = serde_json::from_str(&end).expect(&end);
+    let watch = format!("onefold fs watch /docs --no-wait --from {}", end["cursor"]);
+    site.must(&format!("{watch}; onefold node revive --accept-rollback"));
+    site.must(&format!("fails {watch} >told; grep gap told"));
 }
 
 #[test]

@@ -72,6 +72,10 @@ impl RollbackDetector {
 
     /// Answers whether there was a rollback to accept.
     async fn accept(&self) -> Result<bool, CheckError> {
+        // A fork has left no note in the namespace, whose journals need a gap all the same.
+        if self.findings().await?.iter().any(|finding| matches!(finding, Rollback::ForkOf(_))) {
+            self.files.hold_deletions().await?;
+        }
         let held_deletions = self.files.accept_rollback().await?;
         let had_findings = records::clear_findings(&self.member).await?;
         Ok(held_deletions || had_findings)

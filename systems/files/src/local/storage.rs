@@ -1,6 +1,6 @@
 //! What people ask about copies and codes.
 
-use onefold_files_namespace::{Lookup, Reply, StorageCommand};
+use onefold_files_namespace::{GroupCommand, Lookup, Reply, StorageCommand};
 use onefold_replica::Consistency;
 use onefold_transport::Router;
 use onefold_types::Feature;
@@ -68,12 +68,19 @@ impl LocalFiles {
         self.commands.run(&StorageCommand::HoldDeletions.into()).await.map(drop)
     }
 
-    /// Lets chunks be deleted again after a rollback, and answers whether there was one. It needs format level 5.
+    /// Lets chunks be deleted again after a rollback, gives the journals a gap, and answers whether there was one. It
+    /// needs format level 5.
     ///
     /// # Errors
     /// When the namespace does not answer.
     pub async fn accept_rollback(&self) -> Result<bool, FilesError> {
-        Ok(self.commands.run(&StorageCommand::AcceptRollback.into()).await? == Reply::Number(1))
+        let reply = self.commands.run(&StorageCommand::AcceptRollback.into()).await?;
+        let was_rolled_back = reply == Reply::Number(1);
+        if was_rolled_back {
+            // The other groups may also have lost changes that readers of their journals have seen.
+            self.commands.router().run_in_others(&GroupCommand::Recover.into()).await;
+        }
+        Ok(was_rolled_back)
     }
 
     /// What comparing the nodes' chunks with their records has found, if this node leads.
