@@ -208,6 +208,19 @@ tests:
         exp_samples:
           - { labels: '{alertname="OnefoldBackupFailed"}', value: 1 }
           - { labels: '{alertname="OnefoldBackupOverdue"}', value: 1 }
+  - name: a first backup that is not due yet
+    interval: 1m
+    input_series:
+      - { series: 'onefold_backup_interval_seconds{job="onefold",node="1"}', values: 600x60 }
+      - { series: 'onefold_backup_scheduled_since_seconds{job="onefold",node="1"}', values: 1x60 }
+      - { series: 'onefold_backup_next_seconds{job="onefold",node="1"}', values: 86400x60 }
+      - { series: 'onefold_backup_last_duration_seconds{job="onefold",node="1"}', values: 0x60 }
+      - { series: 'onefold_backup_last_success_seconds{job="onefold",node="1"}', values: 0x60 }
+      - { series: 'onefold_backup_last_failure_seconds{job="onefold",node="1"}', values: 0x60 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples: []
   - name: backups that succeed after a failure
     interval: 1m
     input_series:

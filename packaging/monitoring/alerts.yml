@@ -201,7 +201,9 @@ groups:
           description: "`onefold backup schedule show` says why."
       - alert: OnefoldBackupOverdue
         expr: >-
-          time() - max by (job) (onefold_backup_last_success_seconds > 0 or onefold_backup_scheduled_since_seconds)
+          time() - max by (job) (onefold_backup_last_success_seconds > 0
+          or (onefold_backup_next_seconds and onefold_backup_last_failure_seconds == 0)
+          or onefold_backup_scheduled_since_seconds)
           > max by (job) (2 * onefold_backup_interval_seconds + onefold_backup_last_duration_seconds)
         for: 15m
         labels: { severity: critical }

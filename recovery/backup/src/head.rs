@@ -37,6 +37,9 @@ pub struct Backup {
     /// The missing files that a standby had not copied. The pages show no trace of these.
     #[serde(default, skip_serializing_if = "Missing::is_empty")]
     pub uncopied: Missing,
+    /// If it is of a standby: the time of the primary's data that this had. It may be long before the image's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_until: Option<Timestamp>,
     #[serde(default)]
     pub(crate) holds: Holds,
     /// The revision at which the cluster has noted its image.

@@ -28,7 +28,8 @@ pub struct Held {
     pub name: BackupName,
     /// What happened after it was made.
     pub reason: String,
-    /// Whether it stays until it is removed by name. Otherwise it expires with the backups that lack its files.
+    /// Whether it stays until it is removed by name. Otherwise it expires with the backups that lack its files, or
+    /// with a later one that is held.
     pub is_permanent: bool,
 }
 
@@ -147,6 +148,14 @@ pub(crate) fn on(name: BackupName, kept: &[Backup], expired: &[Backup]) -> Optio
     let loss = kept.iter().chain(expired).find_map(|backup| backup.holds.before_loss.get(&name));
     if let Some(loss) = loss {
         return Some(Held { name, reason: loss.clone(), is_permanent: true });
+    }
+    // The retention itself may have been set back with the cluster, so the backups before a loss wait for a person.
+    let is_present =
+        |held: &BackupName| kept.iter().chain(expired).any(|backup| backup.name == *held);
+    let mut losses = kept.iter().chain(expired).flat_map(|backup| &backup.holds.before_loss);
+    if let Some((held, loss)) = losses.find(|(held, _)| name < **held && is_present(held)) {
+        let reason = format!("and backup {held} {loss}");
+        return Some(Held { name, reason, is_permanent: false });
     }
     let partial = kept.iter().rfind(|backup| backup.holds.before_damage.contains(&name))?;
     let reason = format!("{} could not be read", partial.missing);

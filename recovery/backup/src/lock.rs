@@ -23,6 +23,8 @@ pub(crate) const GRACE: Duration = Duration::from_secs(60);
 /// and after so long others take it for dead.
 const STALE: Duration = Duration::from_secs(300);
 const WAIT_INTERVAL: Duration = Duration::from_secs(1);
+/// After so many intervals, a wait for a sweep is reported.
+const SILENT_WAITS: u64 = 10;
 
 /// What a lock is for.
 #[derive(Clone, Copy)]
@@ -104,7 +106,16 @@ impl Lock {
 
     /// Waits for a sweep that began earlier. None begins later.
     pub(crate) async fn wait_for_sweeps(&self) -> Result<(), Error> {
+        let mut waits = 0;
         while self.others().await?.iter().any(|purpose| matches!(purpose, Purpose::Sweep)) {
+            waits += 1;
+            if waits == SILENT_WAITS {
+                // Commands show no lower level.
+                tracing::error!(
+                    "the backup waits for a prune of its target; the lock of one that was killed ends after {} minutes",
+                    STALE.as_secs() / 60
+                );
+            }
             tokio::time::sleep(WAIT_INTERVAL).await;
         }
         Ok(())

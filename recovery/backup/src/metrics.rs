@@ -15,6 +15,11 @@ pub fn collect(scope: &mut Scope, schedule: &BackupSchedule, node: NodeId) {
             schedule.since.get() / 1000,
         ),
         (
+            "next_seconds",
+            "When the next backup is or was due, as Unix time.",
+            schedule.next.get() / 1000,
+        ),
+        (
             "last_success_seconds",
             "When the last successful backup began, as Unix time; 0 before the first.",
             success.map_or(0, |it| it.began.get() / 1000),

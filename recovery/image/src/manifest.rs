@@ -98,6 +98,11 @@ pub trait Source: Send + Sync {
         Ok(Missing::default())
     }
 
+    /// If it is of a standby: it has nothing that the primary wrote after this time, however late it was taken.
+    async fn copied_until(&self) -> Result<Option<Timestamp>, ImageError> {
+        Ok(None)
+    }
+
     /// Exactly the bytes of a blob. [`ImageError::Unreadable`] says that only this one is lost.
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError>;
 }

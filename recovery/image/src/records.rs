@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use onefold_kv::{Kv, RangeRequest};
 use onefold_records::schema::{self, Fate};
-use onefold_types::Revision;
+use onefold_types::{Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::pages::Entries;
@@ -53,19 +53,36 @@ pub async fn given_up_since(
     Ok(notice.map(|notice| String::from_utf8_lossy(&notice.value).into_owned()))
 }
 
-/// The files that a standby's last round has left out.
-pub(crate) async fn uncopied(system: &dyn Kv) -> Result<Missing, ImageError> {
-    #[derive(Deserialize)]
-    struct StandbyState {
-        #[serde(default)]
-        uncopied: Missing,
-    }
+/// What images need of a standby's state.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StandbyState {
+    uncopied: Missing,
+    holds: Option<Moment>,
+}
+
+#[derive(Deserialize)]
+struct Moment {
+    /// By the primary's clock.
+    there: Timestamp,
+}
+
+async fn standby_state(system: &dyn Kv) -> Result<StandbyState, ImageError> {
     let key = schema::STANDBY_STATE.key;
     let found = system.range(RangeRequest::key(key)).await?;
-    let Some(record) = found.kvs.first() else { return Ok(Missing::default()) };
-    let StandbyState { mut uncopied } = serde_json::from_slice(&record.value).map_err(|error| {
-        ImageError::Refused(format!("the record {key} cannot be read: {error}"))
-    })?;
+    let Some(record) = found.kvs.first() else { return Ok(StandbyState::default()) };
+    serde_json::from_slice(&record.value)
+        .map_err(|error| ImageError::Refused(format!("the record {key} cannot be read: {error}")))
+}
+
+/// The moment of its primary that a standby has copied last.
+pub(crate) async fn copied_until(system: &dyn Kv) -> Result<Option<Timestamp>, ImageError> {
+    Ok(standby_state(system).await?.holds.map(|moment| moment.there))
+}
+
+/// The files that a standby's last round has left out.
+pub(crate) async fn uncopied(system: &dyn Kv) -> Result<Missing, ImageError> {
+    let mut uncopied = standby_state(system).await?.uncopied;
     for item in &mut uncopied.items {
         item.reason.insert_str(0, "the standby had at most an earlier state of it: ");
     }

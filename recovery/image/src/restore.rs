@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use crate::admins::kept_records;
 use crate::etcd_users;
-use crate::plan::Wanted;
+use crate::plan::{Wanted, has_lifecycle_rules};
 use crate::records::{self, Unfinished};
 use crate::take::is_blank;
 use crate::{
@@ -62,6 +62,19 @@ pub enum Selection {
     },
 }
 
+impl Selection {
+    /// Whether it has a bucket, and loads that under its own name.
+    fn keeps_name_of(&self, name: &str) -> bool {
+        match self {
+            Self::Everything => true,
+            Self::Keyspace { .. } => false,
+            Self::Files { bucket, to, .. } => {
+                bucket == name && to.as_ref().is_none_or(|to| to == name)
+            }
+        }
+    }
+}
+
 /// A point in the history of a keyspace.
 #[derive(Clone, Copy, Debug)]
 pub enum At {
@@ -91,6 +104,9 @@ pub struct Loaded {
     /// The named keys of the image that stay removed, so that the files under them cannot be read.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub removed_keys: BTreeSet<String>,
+    /// The buckets that have got their lifecycle rules back, which may expire what was restored.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub with_lifecycle_rules: BTreeSet<String>,
     /// What the image has lost, and the cluster therefore lacks.
     #[serde(skip_serializing_if = "Missing::is_empty")]
     pub missing: Missing,
@@ -148,7 +164,15 @@ pub async fn load(
         }
     }
     missing.append(restore.damage.take_gaps().missing);
-    Ok(Loaded { bytes: restore.copier.bytes(), missing, ..loaded })
+    let mut with_lifecycle_rules = BTreeSet::new();
+    for bucket in &source.manifest().buckets {
+        if options.selection.keeps_name_of(&bucket.name)
+            && has_lifecycle_rules(source, &bucket.name).await
+        {
+            with_lifecycle_rules.insert(bucket.name.clone());
+        }
+    }
+    Ok(Loaded { bytes: restore.copier.bytes(), missing, with_lifecycle_rules, ..loaded })
 }
 
 /// Gives back the room of the buckets that loads of [files](Selection::Files) have left unfinished. Says how many

@@ -27,7 +27,7 @@ use crate::methods::{
     CHANGED_ROWS_MAX, Condition, Cursor, GetChanged, GetLineage, GetPositions, GetStamps,
     HeldBucket, Hold, Pages, Read, ReadRequest, ReadScopes, Stamps, Take, Taken,
 };
-use crate::records::{Unfinished, given_up_since, uncopied};
+use crate::records::{Unfinished, copied_until, given_up_since, uncopied};
 use crate::{
     Blob, Cluster, ImageError, KeyspaceImage, Lineage, Manifest, Missing, Origin, Part, Source,
     Watermarks,
@@ -344,6 +344,13 @@ impl Source for Image {
 
     async fn origin(&self) -> Result<Option<Origin>, ImageError> {
         Origin::read(self.cluster.system()).await
+    }
+
+    async fn copied_until(&self) -> Result<Option<Timestamp>, ImageError> {
+        if !self.condition().is_standby {
+            return Ok(None);
+        }
+        copied_until(self.cluster.system()).await
     }
 
     async fn uncopied(&self) -> Result<Missing, ImageError> {

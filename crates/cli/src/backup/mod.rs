@@ -243,6 +243,9 @@ async fn create(
         bytes(backup.read_bytes),
         bytes(backup.stored_bytes),
     );
+    if let Some(until) = backup.copied_until {
+        text += &format!("\nit is of {}", show::describe_standby(until));
+    }
     if key.is_none() {
         text += "\nit is not encrypted, and holds the cluster's access keys";
     }

@@ -54,6 +54,8 @@ pub struct RestoreArgs {
 struct Report {
     backup: BackupName,
     taken: Timestamp,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    copied_until: Option<Timestamp>,
     #[serde(flatten)]
     loaded: Loaded,
 }
@@ -112,7 +114,7 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
             Err(error) if !near_name.is_empty() => bail!("{error}{near_name}"),
             loaded => loaded?,
         };
-        anyhow::Ok(Report { backup, taken, loaded })
+        anyhow::Ok(Report { backup, taken, copied_until: stored.backup().copied_until, loaded })
     };
     let report = run_with_progress(&repository, Some(("restoring", &meter)), work).await;
     let report = report.with_context(|| format!("cannot restore from {}", place.target))?;
@@ -121,6 +123,12 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
         eprintln!(
             "warning: the key {name} was removed here, so the files under it cannot be read; to bring it back, \
              restore one of them with --path, --to and --restore-key {name}"
+        );
+    }
+    for name in &report.loaded.with_lifecycle_rules {
+        eprintln!(
+            "warning: the bucket {name} has its lifecycle rules again, which remove expired files within minutes; \
+             to keep those, restore them with --path and --to"
         );
     }
     warn_of_etcd_users(global, &report.loaded).await;
@@ -166,8 +174,11 @@ async fn warn_of_etcd_users(global: &Global, loaded: &Loaded) {
     }
 }
 
-fn describe(Report { backup, taken, loaded }: &Report) -> String {
+fn describe(Report { backup, taken, copied_until, loaded }: &Report) -> String {
     let mut text = format!("restored from backup {backup}, taken {}", time(taken.get()));
+    if let Some(until) = copied_until {
+        text += &format!("\nit is of {}", super::show::describe_standby(*until));
+    }
     for (name, revision) in &loaded.keyspaces {
         text += &format!("\nkeyspace {} is at revision {revision}", name.escape_debug());
     }

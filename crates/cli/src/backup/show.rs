@@ -17,6 +17,8 @@ const HEAD: [&str; 8] = ["backup", "taken (UTC)", "cluster", "keys", "files", "s
 #[derive(Serialize)]
 pub struct Summary {
     taken: Timestamp,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    copied_until: Option<Timestamp>,
     cluster: String,
     /// The keyspaces, with the revision of each.
     keyspaces: BTreeMap<String, u64>,
@@ -44,6 +46,7 @@ impl From<&Backup> for Summary {
         let (keyspaces, buckets) = (&backup.image.keyspaces, &backup.image.buckets);
         Self {
             taken: backup.image.taken,
+            copied_until: backup.copied_until,
             cluster: backup.image.cluster.to_string(),
             keyspaces: keyspaces
                 .iter()
@@ -74,8 +77,9 @@ pub async fn list(place: &Location, format: Format) -> anyhow::Result<()> {
         .collect();
     print_rows(format, &HEAD, &rows, |row| {
         let lacks = (!row.missing.is_empty()).then(|| format!("lacks {}", row.missing));
+        let of_standby = row.summary.as_ref().and_then(|summary| summary.copied_until);
         let mut cells = cells(row);
-        cells.extend(row.problem.clone().or(lacks));
+        cells.extend(row.problem.clone().or(lacks).or(of_standby.map(describe_standby)));
         cells
     })
 }
@@ -92,6 +96,7 @@ pub async fn one(place: &Location, name: Option<BackupName>, format: Format) -> 
         Row { name: backup.name, summary: Some(summary), problem: None, missing: backup.missing };
     let mut fields = fields_of(&HEAD, cells(&row));
     fields.extend([("keyspaces", keyspaces), ("buckets", buckets)]);
+    fields.extend(backup.copied_until.map(|until| ("source", describe_standby(until))));
     for item in &row.missing.items {
         fields.push(("missing", format!("{}: {}", item.name, item.reason)));
     }
@@ -99,6 +104,11 @@ pub async fn one(place: &Location, name: Option<BackupName>, format: Format) -> 
         fields.push(("missing", format!("{} more", row.missing.unnamed())));
     }
     print_fields(format, &row, &fields)
+}
+
+/// A standby that does not follow is backed up with the same data again and again.
+pub fn describe_standby(copied_until: Timestamp) -> String {
+    format!("a standby with its primary's data of {} UTC", time_in_utc(copied_until.get()))
 }
 
 fn cells(row: &Row) -> Vec<String> {

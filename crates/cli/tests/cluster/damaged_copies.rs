@@ -312,12 +312,12 @@ fn an_export_deletes_nothing_that_a_rollback_has_taken() {
 
 #[simulated]
 #[test]
-fn a_take_over_holds_the_newest_backup_unless_the_cluster_was_restored_from_it() {
+fn a_take_over_holds_the_backups_unless_the_cluster_was_restored_from_the_newest() {
     let site = two_clusters();
     site.must(&at(1, "onefold kv put a old; onefold backup create saved; cp -r saved older"));
     site.must(&at(1, "onefold kv put a new; onefold backup create saved"));
     site.must(&at(2, "onefold backup restore older"));
-    for (target, left) in [("older", "1"), ("saved", "2")] {
+    for (target, left) in [("older", "1"), ("saved", "3")] {
         site.must(&at(2, &format!("onefold backup create {target} --take-over")));
         site.must(&format!("onefold backup prune {target} --keep-last 1"));
         assert_eq!(site.must(&format!("ls {target}/backups | wc -l")).trim(), left);
@@ -371,6 +371,47 @@ fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_oth
     site.refuses(&at(2, follow), "have that one follow it instead");
     site.must(&at(2, "$(grep -om1 'onefold standby forget [0-9a-f]*' found)"));
     site.must(&at(2, "(onefold doctor || :) >found; absent 'takes writes too' found"));
+}
+
+#[simulated]
+#[test]
+fn a_fenced_primary_is_told_of_its_successor_and_not_advised_to_take_writes_again() {
+    let mut site = two_clusters();
+    site.must(&at(2, "onefold standby follow --from $PEER1 --interval 200ms --lag-max 5s"));
+    site.until(&at(2, "onefold standby status | grep 'has all until'"));
+    site.kill(1);
+    site.must(&at(2, "onefold standby promote; sleep 40"));
+    site.start(1, "");
+    let write = "onefold kv put late 1 2>said || grep -q lag-max said";
+    site.must(&at(1, &format!("for _ in $(seq 500); do if {write}; then break; fi; done")));
+    site.must(&at(1, "grep lag-max said; onefold kv get --prefix late >found; absent late found"));
+
+    let doctor = "(onefold doctor || :) >found";
+    site.until(&at(1, &format!("{doctor}; grep 'has taken the place of this one' found")));
+    site.must("absent 'if it is gone' found");
+    site.must(&at(2, &format!("{doctor}; grep 'nodes answer' found; absent 'writes too' found")));
+
+    site.must(&at(
+        1,
+        "onefold standby follow --from $PEER2 --interval 200ms --lag-max 5s --overwrite",
+    ));
+    site.until(&at(1, "onefold standby status | grep 'has all until'"));
+    site.must(&at(1, &format!("onefold standby switch; {doctor}; absent 'taken the place' found")));
+}
+
+#[simulated]
+#[test]
+fn the_bound_on_the_lag_holds_after_a_switch_and_a_backup_of_the_standby_tells_its_age() {
+    let mut site = two_clusters();
+    site.must(&at(2, "onefold standby follow --from $PEER1 --interval 20s --lag-max 60s"));
+    site.until(&at(2, "onefold standby status | grep 'has all until'"));
+    site.must(&at(2, "onefold backup create saved | grep 'is of a standby'"));
+    site.must(&at(2, "onefold backup list saved | grep 'a standby with'"));
+
+    site.must(&at(2, "onefold standby switch"));
+    site.kill(1);
+    site.must(&at(2, "onefold kv put a 1; sleep 60"));
+    site.refuses(&at(2, "onefold kv put a 2"), "--lag-max");
 }
 
 #[simulated]

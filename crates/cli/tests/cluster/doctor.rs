@@ -13,18 +13,23 @@ use crate::encrypted::has;
 use crate::encrypted::site::Site;
 use crate::local_cluster::LocalCluster;
 
-#[simulated]
-#[test]
-fn a_broken_link_is_named_by_its_ends_whose_workers_are_busy_with_it() {
-    if !is_guest() {
-        return;
-    }
+fn on_three_machines() -> Site {
     let mut site = Site::new();
     for node in 1..=3 {
         Order::StartOn(Machine(node)).give();
         site.start(node, "--join $PEER1,$PEER2,$PEER3");
     }
     Order::StartOn(Machine::default()).give();
+    site
+}
+
+#[simulated]
+#[test]
+fn a_broken_link_is_named_by_its_ends_whose_workers_are_busy_with_it() {
+    if !is_guest() {
+        return;
+    }
+    let site = on_three_machines();
     let doctor = "onefold --endpoint $PEER1 doctor --fail-on failure";
     site.until(&format!("{doctor} >said"));
     site.must("absent 'broken link' said");
@@ -42,12 +47,7 @@ fn a_node_whose_disk_hangs_goes_on_learning_of_removed_keys() {
     if !is_guest() || !has(&["curl"]) {
         return;
     }
-    let mut site = Site::new();
-    for node in 1..=3 {
-        Order::StartOn(Machine(node)).give();
-        site.start(node, "--join $PEER1,$PEER2,$PEER3");
-    }
-    Order::StartOn(Machine::default()).give();
+    let site = on_three_machines();
     let run = |site: &Site, commands: &str| {
         site.until(&format!(
             "export ONEFOLD_ENDPOINT=$PEER1

@@ -230,6 +230,21 @@ async fn the_last_backup_before_a_loss_stays_until_it_is_named() {
 }
 
 #[tokio::test]
+async fn the_earlier_backups_stay_as_long_as_the_last_one_before_a_loss() {
+    let (_, repository) = repository().await;
+    let mut files = Files::new(0..3, 9);
+    let mut names = Vec::new();
+    for has_lost in [false, false, true, false, false] {
+        files.loss = has_lost.then(|| "the cluster was set back".to_owned());
+        names.push(create(&repository, &files).await.unwrap().name);
+    }
+    assert_eq!(repository.expired(Some(KEEP_TWO), &[]).await.unwrap().removable, [names[2]]);
+    repository.prune(vec![names[1]]).await.unwrap();
+    let expired = repository.expired(Some(KEEP_TWO), &[]).await.unwrap();
+    assert_eq!(expired.removable, [names[0], names[2]]);
+}
+
+#[tokio::test]
 async fn a_damaged_backup_pushes_out_no_other_one() {
     let (memory, repository) = repository().await;
     let oldest = create(&repository, &Files::new(0..3, 9)).await.unwrap().name;

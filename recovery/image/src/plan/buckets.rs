@@ -3,10 +3,10 @@
 use std::cmp::Ordering;
 use std::sync::OnceLock;
 
-use onefold_files::FileInfo;
 use onefold_files::image::{BucketEntry, BucketImage, HIDDEN, LoadStep, StoredVersion};
 use onefold_files::journal::ChangeCursor;
 use onefold_files::storage::Storage;
+use onefold_files::{BucketSetting, FileInfo};
 
 use super::Plan;
 use super::last_copies::LastCopies;
@@ -21,6 +21,13 @@ type Listing<'a> = Entries<'a, BucketEntry>;
 
 /// What the source and the target have in one slot.
 type Pair = (Option<StoredVersion>, Option<StoredVersion>);
+
+/// False also if the settings of the bucket cannot be read, since it then gets none.
+pub(crate) async fn has_lifecycle_rules(source: &dyn Source, bucket: &str) -> bool {
+    let mut listing = Listing::new(Some(source.pages(&Part::Bucket(bucket.to_owned()))));
+    let Ok(Some(BucketEntry::Settings(settings))) = listing.take().await else { return false };
+    settings.iter().any(|(number, _)| *number == BucketSetting::Lifecycle.number())
+}
 
 impl Plan<'_> {
     /// Comes before any version is put.

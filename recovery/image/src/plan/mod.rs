@@ -15,6 +15,7 @@ use onefold_files::image::{BucketImage, HIDDEN, LoadStep};
 use onefold_kv::{DeleteRangeRequest, Operation, PutRequest};
 use onefold_records::schema;
 
+pub(crate) use self::buckets::has_lifecycle_rules;
 pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
 use crate::changes::Positions;

@@ -9,9 +9,11 @@ use serde_json::Value;
 /// By their numbers.
 pub(super) type Settings = Vec<(u8, Bytes)>;
 
-/// A copy must not call the webhooks of its original, and its policy has to be about itself.
+/// A copy must neither call the webhooks of its original, nor expire the files that it was made to rescue. Its policy
+/// has to be about itself.
 pub(super) fn renamed(mut settings: Settings, from: &str, to: &str) -> Settings {
-    settings.retain(|(number, _)| *number != BucketSetting::Notifications.number());
+    let left_out = [BucketSetting::Notifications.number(), BucketSetting::Lifecycle.number()];
+    settings.retain(|(number, _)| !left_out.contains(number));
     for (number, value) in &mut settings {
         if *number == BucketSetting::Policy.number()
             && let Some(policy) = renamed_policy(value, from, to)
@@ -90,6 +92,13 @@ mod tests {
         let statements = Vec::from_iter(statements.iter().map(statement));
         let policy = json!({ "Version": "2012-10-17", "Statement": statements });
         vec![(BucketSetting::Policy.number(), policy.to_string().into())]
+    }
+
+    #[test]
+    fn a_copy_has_no_lifecycle_rules() {
+        let of = |setting: BucketSetting| (setting.number(), Bytes::from_static(b"{}"));
+        let saved = vec![of(BucketSetting::Lifecycle), of(BucketSetting::Owner)];
+        assert_eq!(renamed(saved, "books", "rescued"), [of(BucketSetting::Owner)]);
     }
 
     #[test]
