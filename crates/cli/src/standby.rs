@@ -369,8 +369,11 @@ async fn missing(old: &Link, cluster: &Cluster, format: Format) -> anyhow::Resul
     )?;
     let old = Image::take(&old).await?;
     let new = Image::take(cluster).await?;
+    // A site that has given way keeps its data until its first round.
+    let has_copied = other.following.is_some_and(|progress| progress.holds.is_some());
+    let is_overwritten = has_copied || old.condition().unfinished.is_some();
     ensure!(
-        !old.condition().is_standby,
+        !(old.condition().is_standby && is_overwritten),
         "cluster {} is a standby by now, and has nothing of its own",
         old.manifest().cluster
     );

@@ -330,7 +330,7 @@ fn etcd_frontend(
     }
 }
 
-/// The services, as a switch between sites halts them.
+/// The services, as a switch between sites or the bound on a lag halts them.
 struct AllServices(Option<ServicesNode>);
 
 impl onefold_standby::Services for AllServices {
@@ -341,5 +341,11 @@ impl onefold_standby::Services for AllServices {
                 None => Ok(()),
             }
         })
+    }
+
+    fn fence(&self, is_fenced: bool) {
+        if let Some(services) = &self.0 {
+            services.fence(is_fenced);
+        }
     }
 }

@@ -1,10 +1,16 @@
 //! What operators and the other site ask (540 to 549).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use bytes::Bytes;
+use futures::future::join_all;
+use onefold_admin::ListUsers;
 use onefold_image::{Cluster, ImageError, Missing};
 use onefold_tls::{Connector, Keys, Protocol};
-use onefold_transport::{AnyNode, Identity, methods};
+use onefold_transport::{
+    AnyNode, Attempts, CallError, Class, Identity, Persistence, Refusal, RemoteCode, methods,
+};
 use onefold_types::tagged::Tagged;
 use onefold_types::{ClusterId, Revision, Timestamp, address};
 use serde::{Deserialize, Serialize};
@@ -59,6 +65,27 @@ impl Link {
     /// # Errors
     /// When there is no address, or an address or the login is malformed.
     pub fn reach(&self) -> Result<Cluster, ImageError> {
+        self.nodes().map(Cluster::new)
+    }
+
+    /// Whether a node runs at its end that does not accept its login. Silent ones take `timeout`.
+    pub(crate) async fn is_login_refused(&self, timeout: Duration) -> bool {
+        let Ok(all) = self.nodes() else { return false };
+        let persistence = Persistence::UntilDoubt { rounds: 1 };
+        let attempts = Attempts { class: Class::Call, timeout, persistence, is_final: |_| true };
+        let refuses = async |address: &String| {
+            let node = AnyNode::new(all.peers().clone(), vec![address.clone()]);
+            match node.call::<ListUsers>(&(), Bytes::new(), attempts).await {
+                Err(CallError::Refused { reason: Refusal::Untrusted(_), .. }) => true,
+                answer => {
+                    answer.is_err_and(|error| error.remote_code() == Some(RemoteCode::Denied))
+                }
+            }
+        };
+        join_all(self.addresses.iter().map(refuses)).await.contains(&true)
+    }
+
+    fn nodes(&self) -> Result<AnyNode, ImageError> {
         if self.addresses.is_empty() {
             let reason = "no address of a node was given; give one as HOST:PORT";
             return Err(ImageError::Refused(reason.to_owned()));
@@ -72,7 +99,7 @@ impl Link {
         }
         let connector = self.login.as_deref().map(connector_of).transpose()?;
         let identity = Identity { cluster: Some(self.cluster), node: None };
-        Ok(Cluster::new(AnyNode::from_outside(identity, connector, self.addresses.clone())))
+        Ok(AnyNode::from_outside(identity, connector, self.addresses.clone()))
     }
 }
 

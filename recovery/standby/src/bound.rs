@@ -24,6 +24,10 @@ fn time_left(member: &Membership, site: &Site) -> Option<Duration> {
     Some(Duration::from_millis(end.saturating_sub(member.time().latest().get())))
 }
 
+pub(crate) fn is_late(member: &Membership, site: &Site) -> bool {
+    time_left(member, site).is_some_and(|left| left.is_zero())
+}
+
 /// Has this node's writes wait from when a standby is too far behind until the cluster refuses them. Answers how long
 /// that is away.
 pub(crate) fn set_write_deadline(member: &Membership, site: &Site) -> Option<Duration> {
@@ -34,7 +38,7 @@ pub(crate) fn set_write_deadline(member: &Membership, site: &Site) -> Option<Dur
 
 /// What is to be done: to close, to open, or nothing.
 fn due(member: &Membership, site: &Site) -> Option<bool> {
-    let is_late = time_left(member, site).is_some_and(|left| left.is_zero());
+    let is_late = is_late(member, site);
     (site.order.is_none() && (is_late || site.is_halted)).then_some(is_late)
 }
 

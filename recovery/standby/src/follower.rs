@@ -13,8 +13,8 @@ use onefold_image::{
 };
 use onefold_kv::Operation;
 use onefold_records::Consistency;
-use onefold_types::Revision;
 use onefold_types::retry::RetryPolicy;
+use onefold_types::{ClusterId, Revision};
 use onefold_worker::Worker;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -250,6 +250,9 @@ impl Follower {
         }
         source.manifest().check_target(own.manifest())?;
         let own_id = own.manifest().cluster;
+        if self.order.gives_way && self.state.holds.is_none() {
+            self.check_switch_has_ended(own_id).await?;
+        }
         let marked_as = self.state.seen.marked_as.unwrap_or(own_id);
         let mut mark = Mark::read(&self.primary, marked_as).await?;
         let lineage = source.lineage(&self.state.seen.watermarks).await?;
@@ -296,6 +299,19 @@ impl Follower {
         self.before = (!self.gaps.keys.is_full()).then_some(condition);
         let (cluster, lag_max_ms) = (own.manifest().cluster, self.order.following.lag_max_ms);
         Ok(Standby { cluster, holds: moment.there, lag_max_ms })
+    }
+
+    /// A site gives way so that the other one copies all. If that was promoted instead, the first round from there
+    /// would erase acknowledged writes.
+    async fn check_switch_has_ended(&self, own: ClusterId) -> Outcome {
+        let promotion = Site::read(self.primary.system()).await?.state.promotion;
+        if promotion.is_none_or(|promotion| promotion.from != own || promotion.is_planned) {
+            return Ok(());
+        }
+        let reason = "the other site was promoted before the switch had ended, and may lack writes of this one; save \
+                      what `onefold standby missing` lists there, then repeat `onefold standby follow` here with \
+                      --overwrite";
+        Err(ImageError::Refused(reason.to_owned()))
     }
 
     /// Makes the cluster like the source, and saves the state `done`.
@@ -517,6 +533,7 @@ impl Follower {
 
     /// Leaves little for the time without writes, and fails unless the standby can then read every file.
     async fn catch_up(&mut self) -> Outcome {
+        self.check_keyspaces_are_filled().await?;
         self.ordinary_round().await?;
         let holes = self.find_holes().await?;
         if holes.is_empty() {
@@ -529,6 +546,19 @@ impl Follower {
             return Ok(());
         }
         let reason = "the standby cannot read some files; see `onefold fs unavailable` and `onefold doctor` here";
+        Err(ImageError::Refused(reason.to_owned()))
+    }
+
+    /// The standby has a keyspace that is being filled as an empty one, and would open it so.
+    async fn check_keyspaces_are_filled(&self) -> Outcome {
+        let source = Image::look(&self.primary).await?;
+        let unfinished = source.uncopied().await;
+        source.release().await;
+        if unfinished?.is_empty() {
+            return Ok(());
+        }
+        let reason = "the restore or import of a keyspace has not ended at the primary; finish it or remove that \
+                      keyspace, which `onefold doctor` there names";
         Err(ImageError::Refused(reason.to_owned()))
     }
 
@@ -563,7 +593,15 @@ impl Follower {
             Following { primary: back, overwrites: true, ..self.order.following.clone() };
         self.primary.ask::<GiveWay>(&following).await?;
         loop {
-            let site = Site::read(self.primary.system()).await?;
+            let site = match Site::read(self.primary.system()).await {
+                Ok(site) => site,
+                // It gives way when it returns, so the switch must not be withdrawn.
+                Err(error @ ImageError::Cluster(_)) => {
+                    self.note(&error).await?;
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
             match site.order {
                 Some(_) if site.state.is_closed => return Ok(()),
                 Some(_) => sleep(POLL_INTERVAL / 4).await,

@@ -51,4 +51,8 @@ pub trait Services: Send + Sync {
     /// Has those that keep their state in memory answer nobody, and waits until that state is in the cluster's files;
     /// with `false`, has them answer again.
     fn halt(&self, halts: bool) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Has those on this node answer nobody, since no standby would get what they acknowledge; with `false`, has them
+    /// answer again.
+    fn fence(&self, is_fenced: bool);
 }

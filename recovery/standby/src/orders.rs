@@ -91,6 +91,8 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     }
     let replaces_data = same.is_none() && image.data().is_some();
     let (since, gives_way) = same.map_or((now(), false), |order| (order.since, order.gives_way));
+    // What a broken switch has left here is given up, too.
+    let gives_way = gives_way && !following.overwrites;
     let accepts_loss = following.overwrites && site.state.loss.is_some();
     let gives_up = site.state.holds.filter(|_| accepts_loss).map(|moment| moment.there);
     let order = Order { since, following, gives_way, wish: Wish::Follow, gives_up };
@@ -209,7 +211,16 @@ pub async fn promote(cluster: &Cluster, is_forced: bool) -> Outcome {
 /// Refuses a promotion for which the other site, if it answers, shows a way that loses less.
 async fn check_other_site(own: ClusterId, order: &Order, state: &State) -> Outcome {
     let link = &order.following.primary;
-    let Ok(other) = ask(link).await else { return Ok(()) };
+    let (answer, is_refused) = tokio::join!(ask(link), link.is_login_refused(ASK_TIMEOUT));
+    let Ok(other) = answer else {
+        if is_refused {
+            return refused(
+                "the primary runs but refuses this site's login, and both would take writes; give this site a new \
+                 one with `onefold standby follow --from-login`, or promote all the same with --force",
+            );
+        }
+        return Ok(());
+    };
     let phase = other.following.map(|progress| progress.phase);
     if matches!(phase, None | Some(Phase::Switching | Phase::Promoting)) {
         return refused(

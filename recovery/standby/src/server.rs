@@ -35,8 +35,8 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// The same while that deadline is near, or has passed.
 const DEADLINE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A node that cannot read the status for this long after its start takes its cluster to have no bound on the lag.
-const FIRST_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the writes of a node that starts wait for the leader of the system group, and then for any replica.
+const FIRST_STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node's part in replication between two sites.
 pub struct StandbyServer {
@@ -49,6 +49,7 @@ impl StandbyServer {
     /// A server that does nothing until its worker runs. The node's writes wait for that.
     pub fn new(member: Arc<Membership>, services: Box<dyn Services>) -> Self {
         member.host.set_write_deadline(Some(Instant::now()));
+        services.fence(true);
         Self { member, services, latest: Mutex::default() }
     }
 
@@ -86,27 +87,44 @@ impl StandbyServer {
     }
 
     async fn poll_status(&self) {
-        let first = async {
-            while self.read_status().await.is_err() {
-                sleep(POLL_INTERVAL).await;
-            }
-        };
-        if timeout(FIRST_STATUS_TIMEOUT, first).await.is_err() {
+        if let Some(site) = self.first_site().await {
+            self.note(site);
+        } else {
             self.member.host.set_write_deadline(None);
+            self.services.fence(false);
         }
         loop {
-            let left = self.read_status().await.ok().flatten();
+            let site = Site::read_here(&self.member.system).await;
+            let left = site.ok().and_then(|site| self.note(site));
             let pause = left.map_or(STATUS_INTERVAL, |left| left / 2);
             sleep(pause.clamp(DEADLINE_INTERVAL, STATUS_INTERVAL)).await;
         }
     }
 
+    /// Through the leader if one comes soon: a replica that has just started may lack the latest records.
+    async fn first_site(&self) -> Option<Site> {
+        let system = &self.member.system;
+        let current = async {
+            let mut backoff = RetryPolicy::ELECTION.backoff();
+            loop {
+                match Site::read(system).await {
+                    Ok(site) => return site,
+                    Err(_) => sleep(backoff.next_pause()).await,
+                }
+            }
+        };
+        match timeout(FIRST_STATUS_TIMEOUT, current).await {
+            Ok(site) => Some(site),
+            Err(_) => timeout(FIRST_STATUS_TIMEOUT, Site::read_here(system)).await.ok()?.ok(),
+        }
+    }
+
     /// Answers how far away the deadline of writes is.
-    async fn read_status(&self) -> Result<Option<Duration>, ImageError> {
-        let site = Site::read_here(&self.member.system).await?;
+    fn note(&self, site: Site) -> Option<Duration> {
+        self.services.fence(bound::is_late(&self.member, &site));
         let left = bound::set_write_deadline(&self.member, &site);
         *self.latest.lock() = Some(describe(self.member.cluster, site));
-        Ok(left)
+        left
     }
 
     async fn replicate_while_leading(&self, services: &dyn Services, worker: &Worker) {

@@ -1,6 +1,7 @@
 //! The handles that all parts of this crate share on one node.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use onefold_authz::Authorizer;
@@ -33,6 +34,8 @@ pub(crate) struct Context {
     pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) runtime: Handle,
     pub(crate) started: Instant,
+    /// See [`ServicesNode::fence`](crate::ServicesNode::fence).
+    pub(crate) is_fenced: AtomicBool,
     pub(crate) time: Box<dyn Fn() -> Timestamp + Send + Sync>,
 }
 

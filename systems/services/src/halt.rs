@@ -1,6 +1,7 @@
 //! Halting the services that keep their state in memory alone, so that another site can go on from all of it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
@@ -29,6 +30,11 @@ pub(crate) fn register(supervisor: &Arc<Supervisor>, router: &mut Router) {
 }
 
 impl ServicesNode {
+    /// Has the primaries on this node answer nobody and call nobody; with `false`, has them go on.
+    pub fn fence(&self, is_fenced: bool) {
+        self.supervisor.context.is_fenced.store(is_fenced, Ordering::Relaxed);
+    }
+
     /// Has all services of the mode `pair` answer nobody, and waits until their snapshots have all that they
     /// answered; with `false`, has them go on. No view may change meanwhile.
     ///

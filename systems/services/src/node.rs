@@ -122,6 +122,7 @@ impl ServicesNode {
             outgoing,
             runtime: tokio::runtime::Handle::current(),
             started: std::time::Instant::now(),
+            is_fenced: false.into(),
             time,
         });
         let (requests, wished) = mpsc::channel(WISHES_MAX);

@@ -10,12 +10,14 @@ use onefold_hypervisor::simulated;
 use onefold_image::{
     Cluster, Copier, Damage, Image, ImageError, Loader, Plan, Sink, Source, Step, Watermarks,
 };
+use onefold_standby::api::{Following, GetStandby, GiveWay, Link};
 use onefold_types::Revision;
 
 use crate::encrypted::site::Site;
 use crate::images::reach;
 use crate::local_cluster::LocalCluster;
 use crate::readme::must;
+use crate::standby::COUNTER;
 
 /// Two clusters of one node, and three files of random bytes.
 fn two_clusters() -> Site {
@@ -410,8 +412,41 @@ fn the_bound_on_the_lag_holds_after_a_switch_and_a_backup_of_the_standby_tells_i
 
     site.must(&at(2, "onefold standby switch"));
     site.kill(1);
-    site.must(&at(2, "onefold kv put a 1; sleep 60"));
+    let port = site.base_port + 60;
+    site.must(&at(2, &format!("onefold service deploy {COUNTER} --name tally --port {port}")));
+    let count = format!("/usr/bin/curl -sSf --max-time 5 -d '' http://127.0.0.1:{}/", port + 2);
+    site.must(&at(2, &format!("{count}; onefold kv put a 1; sleep 60")));
     site.refuses(&at(2, "onefold kv put a 2"), "--lag-max");
+    site.must(&format!("fails {count}"));
+
+    let forget = "(onefold doctor || :) | grep -om1 'onefold standby forget [0-9a-f]\\+'";
+    site.must(&at(2, &format!("$( {forget})")));
+    site.until(&count);
+}
+
+#[simulated]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_site_that_has_given_way_keeps_its_last_writes_if_the_other_one_is_promoted_without_them()
+{
+    let site = two_clusters();
+    site.must(&at(2, "onefold standby follow --from $PEER1 --interval 1h"));
+    site.until(&at(2, "onefold standby status | grep 'has all until'"));
+    site.must(&at(1, "onefold kv put last 1"));
+
+    // The first step of a switch.
+    let [first, second] = [1, 2].map(|node| site.must(&format!("printf %s $PEER{node}")));
+    let standby = Client::new(vec![second.clone()]).expect("an address");
+    let cluster = standby.ask::<GetStandby>(&()).await.expect("it answers").cluster;
+    let primary = Link { cluster, addresses: vec![second], login: None };
+    let following = Following { primary, interval_ms: 200, lag_max_ms: None, overwrites: true };
+    let former = Client::new(vec![first]).expect("an address");
+    former.ask::<GiveWay>(&following).await.expect("it gives way");
+    site.must(&at(2, "onefold standby promote --force"));
+
+    site.until(&at(1, "(onefold doctor || :) | grep 'before the switch had ended'"));
+    site.must(&at(2, "onefold standby missing --from $PEER1 | grep last"));
+    site.must(&at(1, "onefold standby follow --from $PEER2 --overwrite"));
+    site.until(&at(1, "onefold standby status | grep 'has all until'"));
 }
 
 #[simulated]

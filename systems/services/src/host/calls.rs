@@ -98,7 +98,7 @@ async fn relay(
         return;
     }
     // The last snapshot of a halted service may not know of the call.
-    while member.halted.current().is_some() {
+    while member.holds_output() {
         tokio::time::sleep(HALTED_PAUSE).await;
     }
     while let Some(progress) = response.next().await {

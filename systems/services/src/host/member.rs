@@ -271,10 +271,15 @@ impl Member {
         }
     }
 
+    /// Whether the service is halted, or its node is fenced.
+    pub(super) fn holds_output(&self) -> bool {
+        self.halted.current().is_some() || self.context.is_fenced.load(Ordering::Relaxed)
+    }
+
     /// Passes a client's message to the program, and waits for replies for as long as `wait`. Whatever it
     /// says but a refusal means that the message is safe.
     pub(crate) async fn ask(self: &Arc<Self>, inbound: Inbound, wait: Duration) -> Answer {
-        let check = || self.halted.current().map_or(Ok(()), |_| Err(Refusal::NotHere));
+        let check = || if self.holds_output() { Err(Refusal::NotHere) } else { Ok(()) };
         check()?;
         let answer = self.enqueue(inbound, wait).await;
         // The last snapshot may have been made before the message was run.
