@@ -37,7 +37,7 @@ pub struct Backup {
     /// The missing files that a standby had not copied. The pages show no trace of these.
     #[serde(default, skip_serializing_if = "Missing::is_empty")]
     pub uncopied: Missing,
-    /// If it is of a standby: the time of the primary's data that this had. It may be long before the image's.
+    /// For a backup of a standby, the time until which that had copied its primary. It may be long before the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied_until: Option<Timestamp>,
     #[serde(default)]

@@ -110,7 +110,7 @@ impl Lock {
         while self.others().await?.iter().any(|purpose| matches!(purpose, Purpose::Sweep)) {
             waits += 1;
             if waits == SILENT_WAITS {
-                // Commands show no lower level.
+                // This is logged as an error, since commands show no warnings.
                 tracing::error!(
                     "the backup waits for a prune of its target; the lock of one that was killed ends after {} minutes",
                     STALE.as_secs() / 60

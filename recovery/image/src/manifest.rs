@@ -98,7 +98,7 @@ pub trait Source: Send + Sync {
         Ok(Missing::default())
     }
 
-    /// If it is of a standby: it has nothing that the primary wrote after this time, however late it was taken.
+    /// An image of a standby has nothing that the primary wrote after this time, however late it was taken.
     async fn copied_until(&self) -> Result<Option<Timestamp>, ImageError> {
         Ok(None)
     }

@@ -68,7 +68,7 @@ impl Link {
         self.nodes().map(Cluster::new)
     }
 
-    /// Whether a node runs at its end that does not accept its login. Silent ones take `timeout`.
+    /// Whether some node of the other cluster answers, and refuses the login. A silent node takes `timeout`.
     pub(crate) async fn is_login_refused(&self, timeout: Duration) -> bool {
         let Ok(all) = self.nodes() else { return false };
         let persistence = Persistence::UntilDoubt { rounds: 1 };

@@ -17,7 +17,7 @@ use crate::site::{HALTED, Site, change};
 const REASON: &str = "a standby is further behind than its --lag-max; `onefold standby status` there says why. If it was \
      promoted, have this cluster follow it; otherwise `onefold standby forget` here lifts the limit";
 
-/// How long it is until a standby is too far behind, unless that reports. Nothing without a bound.
+/// The time until a standby is too far behind, unless it reports before then. Nothing if no standby has a bound.
 fn time_left(member: &Membership, site: &Site) -> Option<Duration> {
     let end_of = |standby: &Standby| Some(standby.holds.get().saturating_add(standby.lag_max_ms?));
     let end = site.standbys.iter().filter_map(end_of).min().filter(|_| site.order.is_none())?;
@@ -28,8 +28,8 @@ pub(crate) fn is_late(member: &Membership, site: &Site) -> bool {
     time_left(member, site).is_some_and(|left| left.is_zero())
 }
 
-/// Has this node's writes wait from when a standby is too far behind until the cluster refuses them. Answers how long
-/// that is away.
+/// Has this node's writes wait once a standby is too far behind, until the closed groups refuse them. Answers the
+/// time until that wait begins.
 pub(crate) fn set_write_deadline(member: &Membership, site: &Site) -> Option<Duration> {
     let left = time_left(member, site).filter(|left| !(left.is_zero() && site.is_wholly_halted));
     member.host.set_write_deadline(left.and_then(|left| Instant::now().checked_add(left)));
@@ -60,7 +60,7 @@ pub(crate) async fn keep(
     };
     change(cluster.system(), Revision::ZERO, vec![HALTED.put(&false)]).await?;
     loader.close_data(REASON).await?;
-    // Through the loader, since a later one may have opened the cluster again.
+    // The record is written through the loader, since a later loader may have opened the cluster again.
     loader.apply(Step::txn(vec![HALTED.put(&true)])).await?;
     worker.recover();
     if is_late {

@@ -549,7 +549,7 @@ impl Follower {
         Err(ImageError::Refused(reason.to_owned()))
     }
 
-    /// The standby has a keyspace that is being filled as an empty one, and would open it so.
+    /// A keyspace that is still being restored at the primary is empty at the standby, and a switch would open it so.
     async fn check_keyspaces_are_filled(&self) -> Outcome {
         let source = Image::look(&self.primary).await?;
         let unfinished = source.uncopied().await;
@@ -595,7 +595,7 @@ impl Follower {
         loop {
             let site = match Site::read(self.primary.system()).await {
                 Ok(site) => site,
-                // It gives way when it returns, so the switch must not be withdrawn.
+                // The primary gives way when it returns, so the switch must not be withdrawn.
                 Err(error @ ImageError::Cluster(_)) => {
                     self.note(&error).await?;
                     continue;

@@ -52,7 +52,7 @@ pub trait Services: Send + Sync {
     /// with `false`, has them answer again.
     fn halt(&self, halts: bool) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Has those on this node answer nobody, since no standby would get what they acknowledge; with `false`, has them
-    /// answer again.
+    /// Has the services on this node answer nobody, since no standby would get what they acknowledge. With `false`,
+    /// they answer again.
     fn fence(&self, is_fenced: bool);
 }

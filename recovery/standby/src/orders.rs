@@ -91,7 +91,7 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     }
     let replaces_data = same.is_none() && image.data().is_some();
     let (since, gives_way) = same.map_or((now(), false), |order| (order.since, order.gives_way));
-    // What a broken switch has left here is given up, too.
+    // With --overwrite, the operator also gives up the writes that a broken switch has left only here.
     let gives_way = gives_way && !following.overwrites;
     let accepts_loss = following.overwrites && site.state.loss.is_some();
     let gives_up = site.state.holds.filter(|_| accepts_loss).map(|moment| moment.there);
@@ -279,7 +279,7 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
 /// When the cluster does not answer.
 pub async fn note_successor(system: &dyn Kv, successor: ClusterId) -> Outcome {
     let site = Site::read(system).await?;
-    // Who has forgotten a standby has let it go.
+    // An operator who has had this cluster forget a standby means the two to stay apart.
     let is_known = site.standbys.iter().any(|standby| standby.cluster == successor);
     if !is_known || site.order.is_some() || site.successors.contains(&successor) {
         return Ok(());

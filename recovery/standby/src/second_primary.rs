@@ -67,7 +67,7 @@ pub(crate) async fn find(member: &Membership) -> Result<Option<SecondPrimary>, I
 pub(crate) async fn tell_former(member: &Membership) {
     loop {
         sleep(TELL_INTERVAL).await;
-        // It is mostly gone, or of a release that does not know the call.
+        // Failures are usual: the former primary is often gone, or of a release that does not know the call.
         if let Ok(Err(error)) = timeout(TELL_INTERVAL, tell_once(member)).await {
             tracing::debug!("the former primary does not learn of its successor: {error}");
         }

@@ -32,7 +32,7 @@ use crate::{POLL_INTERVAL, Services, bound, follower, mark, metrics, orders};
 /// How often the status is read for the metrics, and for the deadline of writes.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same while that deadline is near, or has passed.
+/// How often the status is read while the deadline of writes is near, or has passed.
 const DEADLINE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long the writes of a node that starts wait for the leader of the system group, and then for any replica.
@@ -101,7 +101,7 @@ impl StandbyServer {
         }
     }
 
-    /// Through the leader if one comes soon: a replica that has just started may lack the latest records.
+    /// Reads the records through the leader if there is one soon: a replica that has just started may lack the latest.
     async fn first_site(&self) -> Option<Site> {
         let system = &self.member.system;
         let current = async {
@@ -119,7 +119,7 @@ impl StandbyServer {
         }
     }
 
-    /// Answers how far away the deadline of writes is.
+    /// Applies the records to this node's services, writes and metrics. Answers the time until the deadline of writes.
     fn note(&self, site: Site) -> Option<Duration> {
         self.services.fence(bound::is_late(&self.member, &site));
         let left = bound::set_write_deadline(&self.member, &site);

@@ -22,7 +22,7 @@ type Listing<'a> = Entries<'a, BucketEntry>;
 /// What the source and the target have in one slot.
 type Pair = (Option<StoredVersion>, Option<StoredVersion>);
 
-/// False also if the settings of the bucket cannot be read, since it then gets none.
+/// Whether a bucket has lifecycle rules. One whose settings cannot be read is restored without any.
 pub(crate) async fn has_lifecycle_rules(source: &dyn Source, bucket: &str) -> bool {
     let mut listing = Listing::new(Some(source.pages(&Part::Bucket(bucket.to_owned()))));
     let Ok(Some(BucketEntry::Settings(settings))) = listing.take().await else { return false };
