@@ -17,6 +17,15 @@ use super::{
     world::{MILLISECOND, Micros, World},
 };
 
+/// Where a replica is harmed. The lesser one is the sooner met by a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Harm {
+    /// First at this offset. A seal before it takes the harm away.
+    Data(u64),
+    /// No read notices that: headers are read at the start only, and a part of them means nothing.
+    Header,
+}
+
 /// What is known of one chunk.
 #[derive(Debug, Default)]
 pub(super) struct Known {
@@ -26,11 +35,10 @@ pub(super) struct Known {
     pub(super) end: u64,
     /// All its bytes, once it is sealed.
     pub(super) sealed: Option<Bytes>,
-    /// Nodes whose replicas were harmed on purpose, and whether a read can notice it: headers are read
-    /// at the start only, and a part of them means nothing.
-    pub(super) harmed: BTreeMap<NodeId, bool>,
+    /// Nodes whose replicas were harmed on purpose.
+    pub(super) harmed: BTreeMap<NodeId, Harm>,
     /// The same of files that were removed, which a loss of power may bring back.
-    removed_harmed: BTreeMap<NodeId, bool>,
+    removed_harmed: BTreeMap<NodeId, Harm>,
     /// When a writer last took it from its pool although it was sealed: that one has no bytes there.
     pub(super) taken_in_vain_at: Micros,
     /// When each node was first told to make this file, since it last began to count there.
@@ -76,14 +84,16 @@ impl Checker {
         self.chunks.get(&chunk).is_some_and(|known| known.harmed.contains_key(&node))
     }
 
-    /// Whether the data of a replica is harmed.
-    pub(super) fn has_harmed_data(&self, node: NodeId, chunk: ChunkId) -> bool {
-        self.chunks.get(&chunk).is_some_and(|known| known.harmed.get(&node) == Some(&true))
+    /// Whether a replica is harmed within so many bytes of its data.
+    pub(super) fn has_harmed_data(&self, node: NodeId, chunk: ChunkId, length: u64) -> bool {
+        let harm = self.chunks.get(&chunk).and_then(|known| known.harmed.get(&node));
+        harm.is_some_and(|harm| *harm < Harm::Data(length))
     }
 
-    /// A replica is harmed on purpose, in its data or only in its header.
-    pub(super) fn harm(&mut self, node: NodeId, chunk: ChunkId, in_data: bool) {
-        *self.chunks.entry(chunk).or_default().harmed.entry(node).or_default() |= in_data;
+    /// A replica is harmed on purpose.
+    pub(super) fn harm(&mut self, node: NodeId, chunk: ChunkId, harm: Harm) {
+        let known = self.chunks.entry(chunk).or_default().harmed.entry(node).or_insert(harm);
+        *known = harm.min(*known);
     }
 }
 
@@ -170,9 +180,9 @@ impl World {
     pub(super) fn recovered(&mut self, id: NodeId, chunk: ChunkId, summary: Summary) {
         if self.node(id).disk.files.contains_key(&chunk)
             && let Some(known) = self.checker.chunks.get_mut(&chunk)
-            && let Some(in_data) = known.removed_harmed.remove(&id)
+            && let Some(harm) = known.removed_harmed.remove(&id)
         {
-            self.checker.harm(id, chunk, in_data);
+            self.checker.harm(id, chunk, harm);
         }
         let Some(record) = self.record(chunk) else { return };
         if !record.replicas.contains(&id) || self.checker.is_harmed(id, chunk) {
@@ -215,9 +225,9 @@ impl World {
         let holds = !counts || self.checker.is_harmed(id, chunk);
         self.ensure(holds, "a replica that counts is not removed", || format!("n{id}: {chunk}"));
         if let Some(known) = self.checker.chunks.get_mut(&chunk)
-            && let Some(in_data) = known.harmed.remove(&id)
+            && let Some(harm) = known.harmed.remove(&id)
         {
-            known.removed_harmed.insert(id, in_data);
+            known.removed_harmed.insert(id, harm);
         }
     }
 

@@ -17,6 +17,7 @@ use onefold_files_namespace::{Query, ROOT, StorageCommand};
 use onefold_types::{ChunkId, NodeId};
 
 use super::{
+    checker::Harm,
     coverage::Branch,
     namespace::BUCKET,
     sabotage::Sabotage,
@@ -235,7 +236,7 @@ impl World {
                 Some(bytes) => whole.push((index, Bytes::copy_from_slice(bytes))),
                 None if checksums[index].is_none() => {
                     self.hit_if(length > 0, Branch::SealedBeyondFragment);
-                    self.checker.harm(node, id, false);
+                    self.checker.harm(node, id, Harm::Header);
                 }
                 None => {}
             }

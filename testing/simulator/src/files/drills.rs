@@ -8,6 +8,7 @@ use onefold_files_namespace::Query;
 use onefold_types::NodeId;
 
 use super::{
+    checker::Harm,
     coverage::Branch,
     namespace::BUCKET,
     node,
@@ -77,7 +78,7 @@ impl Run {
         if let Some(older) = image.remove(&chunk) {
             let mut world = self.shared.lock();
             world.stop(WRITER, true);
-            world.checker.harm(WRITER, chunk, true);
+            world.checker.harm(WRITER, chunk, Harm::Data(0));
             world.node_mut(WRITER).disk.files.insert(chunk, older);
         }
         self.start_all()?;

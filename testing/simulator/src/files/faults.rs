@@ -4,6 +4,7 @@ use onefold_files_chunkserver::{DATA_AT, DiskEvent, Input};
 use onefold_types::{ChunkId, NodeId};
 
 use super::{
+    checker::Harm,
     coverage::FaultKind,
     node,
     world::{MILLISECOND, Micros, SECOND, Shared, World},
@@ -94,7 +95,7 @@ fn replace_disk(shared: &Shared, id: NodeId) {
     }
     world.faults.hit(FaultKind::DiskReplaced);
     world.explain(|| format!("{disk:?} of n{id} is replaced"));
-    chunks.into_iter().for_each(|chunk| world.checker.harm(id, chunk, true));
+    chunks.into_iter().for_each(|chunk| world.checker.harm(id, chunk, Harm::Data(0)));
     let new = world.node_mut(id).disk.replace(disk);
     drop(world);
     process.step(Input::Disk(disk, DiskEvent::Lost));
@@ -179,7 +180,8 @@ impl World {
         if let Some(place) = file.flip(from, random) {
             self.faults.hit(FaultKind::BitFlipped);
             self.explain(|| format!("a bit in byte {place} of {chunk} on n{id} flips"));
-            self.checker.harm(id, chunk, place as u64 >= DATA_AT);
+            let offset = (place as u64).checked_sub(DATA_AT);
+            self.checker.harm(id, chunk, offset.map_or(Harm::Header, Harm::Data));
         }
     }
 
@@ -203,7 +205,7 @@ impl World {
     pub(super) fn erase(&mut self, id: NodeId) {
         self.explain(|| format!("the disk of n{id} is wiped"));
         let chunks: Vec<ChunkId> = self.node(id).disk.files.keys().copied().collect();
-        chunks.into_iter().for_each(|chunk| self.checker.harm(id, chunk, true));
+        chunks.into_iter().for_each(|chunk| self.checker.harm(id, chunk, Harm::Data(0)));
         self.node_mut(id).disk.wipe();
     }
 

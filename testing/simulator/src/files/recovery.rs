@@ -312,7 +312,8 @@ impl Run {
         let mut world = self.shared.lock();
         for (chunk, record) in world.records() {
             let harmed = record.replicas.iter().copied();
-            let harmed = harmed.filter(|node| world.checker.has_harmed_data(*node, chunk));
+            let harmed =
+                harmed.filter(|node| world.checker.has_harmed_data(*node, chunk, record.length));
             let harmed: Vec<NodeId> = harmed.collect();
             let is_sound = harmed.is_empty() || record.references == 0 || !read.contains(&chunk);
             world.ensure(

@@ -82,9 +82,10 @@ impl World {
     pub(super) fn rotten(&self) -> Option<String> {
         self.records().into_iter().find_map(|(file, record)| {
             let mut holders = record.replicas.iter();
-            let node = *holders.find(|node| self.checker.has_harmed_data(**node, file))?;
+            let node =
+                *holders.find(|node| self.checker.has_harmed_data(**node, file, record.length))?;
             let content = self.content(self.layout(file)?.chunk)?;
-            // The bit may have been behind the end at which the chunk was sealed.
+            // The bit may have been written over, or have flipped back.
             let is_right = self.has(node, file, 0, &share_of(file, &content));
             (!is_right).then(|| format!("{file} on n{node}: {record:?}"))
         })
