@@ -25,6 +25,9 @@ pub(crate) fn register(supervisor: &Arc<Supervisor>, router: &mut Router) {
         let member =
             member.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, "nobody runs it"))?;
         member.halted.set(halts);
+        if let Some(reason) = member.halted.lasting_failure() {
+            return Err(RemoteError::new(RemoteCode::Conflict, reason));
+        }
         Ok(!member.halted.wants_snapshot())
     });
 }

@@ -161,12 +161,13 @@ async fn snapshot(
             Ok(bytes) => bytes,
             Err(error) => {
                 last.has_failed = true;
+                member.halted.note_snapshot(halt, Err(error.to_string()));
                 worker.fail(&format_args!("service {service}: {error}"));
                 return tracing::warn!(service, "no snapshot is written: {error}");
             }
         };
     last.has_failed = false;
-    member.halted.saved(halt);
+    member.halted.note_snapshot(halt, Ok(()));
     member.note_snapshot(Timestamp(member.context.wall_ms()), mark.position);
     let seconds =
         (bytes / SNAPSHOT_BYTES_PER_SECOND).max(base.image.bytes() / CHECKED_BYTES_PER_SECOND);
