@@ -19,6 +19,7 @@ mod zones;
 use std::fmt;
 
 use clap::ValueEnum;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use crate::run::Run;
@@ -111,6 +112,10 @@ pub enum Episode {
     Restore,
     /// A standby follows, and is switched to
     Switch,
+    /// A site loses power during a switch, which is then given again
+    BreakSwitch,
+    /// A standby with a bound on its lag stops, and its primary has to stop writes in time and take them again
+    OutrunStandby,
     /// A standby follows, the site is lost, and the standby is promoted
     Promote,
     /// A standby follows, its primary is rolled back, and the standby is promoted
@@ -131,14 +136,19 @@ impl Episode {
     pub(crate) fn draw(run: &mut Run) -> Self {
         let weight = |kind: &Self| kind.weight(&run.site);
         let drawn = Self::value_variants().choose_weighted(&mut run.random, weight);
-        *drawn.expect("some suit every size")
+        // A second site is costly, so the episodes that have one share their draws.
+        match *drawn.expect("some suit every size") {
+            Self::Switch if run.random.random() => Self::BreakSwitch,
+            Self::Promote if run.random.random() => Self::OutrunStandby,
+            drawn => drawn,
+        }
     }
 
     /// How often it is drawn for a cluster; 0 if it cannot happen there.
     fn weight(self, site: &Site) -> u32 {
         let size = site.nodes.len();
         match self {
-            Self::Calm | Self::Upgrade => 0,
+            Self::Calm | Self::Upgrade | Self::BreakSwitch | Self::OutrunStandby => 0,
             Self::Faults => 3,
             Self::Grow => u32::from(size < NODES_MAX) * if size < 3 { 6 } else { 1 },
             Self::Shrink => u32::from(size > 3),
@@ -244,6 +254,8 @@ impl Episode {
             Self::Retain => backups::retain(run).await,
             Self::Restore => backups::restore(run).await,
             Self::Switch => standby::switch(run).await,
+            Self::BreakSwitch => standby::break_switch(run).await,
+            Self::OutrunStandby => standby::outrun(run).await,
             Self::Promote => standby::promote(run).await,
             Self::FallBack => standby::fall_back(run).await,
             Self::Revoke => access::revoke(run).await,
