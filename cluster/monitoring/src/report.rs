@@ -222,6 +222,9 @@ impl Reporter {
             match second_primary.flatten() {
                 Some(SecondPrimary::Former(cluster)) => report.second_primary = Some(cluster),
                 Some(SecondPrimary::Successor(cluster)) => report.successor = Some(cluster),
+                Some(SecondPrimary::Refusing(cluster)) => {
+                    report.refusing_former_primary = Some(cluster);
+                }
                 None => {}
             }
         }

@@ -322,8 +322,10 @@ fn describe(status: &Status) -> Vec<String> {
             )
         }));
     } else {
-        let does = if status.is_halted {
+        let does = if status.refuses_writes() {
             "refuses writes until its standbys have caught up"
+        } else if status.is_halted {
+            "opens again; a group without a leader waits for one, see `onefold doctor`"
         } else {
             "takes writes"
         };

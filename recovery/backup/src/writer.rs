@@ -84,7 +84,7 @@ impl<'a> Writer<'a> {
                 duration_ms: 0,
                 missing: Missing::default(),
                 uncopied: Missing::default(),
-                copied_until: None,
+                copied_until: source.copied_until(),
                 holds: Holds::default(),
                 marked: source.marked(),
                 watermarks: Watermarks::new(),
@@ -108,7 +108,6 @@ impl<'a> Writer<'a> {
         self.outline = outline;
         self.backup.watermarks = watermarks;
         self.backup.uncopied = self.source.uncopied().await?;
-        self.backup.copied_until = self.source.copied_until().await?;
         match self.copy(buckets).await {
             // The target is in order, so what it has can serve the next attempt.
             Err(error @ Error::Image(_)) => {

@@ -75,15 +75,25 @@ impl Step {
         Self::System(LoadStep::Txn(TxnRequest { success, ..TxnRequest::default() }))
     }
 
+    /// Has the system keyspace take the steps of no earlier loader. Its clients notice nothing.
+    pub fn fence_system(reason: &str) -> Self {
+        Self::close_system(reason, &[schema::HELD.prefix])
+    }
+
     fn close_system(reason: &str, records: &[&'static str]) -> Self {
         let prefixes = records.iter().map(|prefix| Bytes::from_static(prefix.as_bytes())).collect();
         Self::System(LoadStep::Close(Closure { reason: reason.to_owned(), prefixes }))
     }
 
     /// Has a keyspace refuse all writes.
-    pub(crate) fn close(keyspace: &str, reason: &str) -> Self {
+    pub fn close(keyspace: &str, reason: &str) -> Self {
         let closure = Closure { reason: reason.to_owned(), prefixes: Vec::new() };
         Self::Keys(keyspace.to_owned(), LoadStep::Close(closure))
+    }
+
+    /// Has a keyspace take writes again, unless it is half filled.
+    pub fn open(keyspace: &str) -> Self {
+        Self::Keys(keyspace.to_owned(), LoadStep::Open(rand::random()))
     }
 }
 
@@ -159,7 +169,8 @@ impl Loader {
     /// # Errors
     /// As [`apply`](Self::apply).
     pub async fn close_data(&self, reason: &str) -> Result<(), ImageError> {
-        self.close_with(reason, &[schema::HELD.prefix]).await
+        self.apply(Step::fence_system(reason)).await?;
+        self.close_groups(reason).await
     }
 
     /// The same for everything that an image has; jobs and services stop.
@@ -168,7 +179,8 @@ impl Loader {
     /// As [`apply`](Self::apply).
     pub fn close<'a>(&'a self, reason: &'a str) -> BoxFuture<'a, Result<(), ImageError>> {
         Box::pin(async move {
-            self.close_with(reason, &schema::carried()).await?;
+            self.close_records(reason).await?;
+            self.close_groups(reason).await?;
             let mut moves = Vec::new();
             for prefix in schema::live() {
                 let live = self.records(RangeRequest::prefix(prefix)).await?;
@@ -196,8 +208,7 @@ impl Loader {
         self.apply(Step::close_system(reason, &schema::carried())).await
     }
 
-    async fn close_with(&self, reason: &str, records: &[&'static str]) -> Result<(), ImageError> {
-        self.apply(Step::close_system(reason, records)).await?;
+    async fn close_groups(&self, reason: &str) -> Result<(), ImageError> {
         self.apply(Step::Files(vec![files::LoadStep::Close(reason.to_owned())])).await?;
         let names = self.keyspaces().await?;
         self.apply_all(names.iter().map(|name| Step::close(name, reason)).collect()).await
@@ -210,7 +221,7 @@ impl Loader {
     pub fn open(&self) -> BoxFuture<'_, Result<(), ImageError>> {
         Box::pin(async move {
             for name in self.keyspaces().await? {
-                self.apply(Step::Keys(name, LoadStep::Open(rand::random()))).await?;
+                self.apply(Step::open(&name)).await?;
             }
             self.apply(Step::Files(vec![files::LoadStep::Open])).await?;
             let mut nodes = self.cluster.ask::<ListNodes>(&()).await?;

@@ -98,9 +98,9 @@ pub trait Source: Send + Sync {
         Ok(Missing::default())
     }
 
-    /// An image of a standby has nothing that the primary wrote after this time, however late it was taken.
-    async fn copied_until(&self) -> Result<Option<Timestamp>, ImageError> {
-        Ok(None)
+    /// An image of a standby may lack what the primary wrote after this time, however late it was taken.
+    fn copied_until(&self) -> Option<Timestamp> {
+        None
     }
 
     /// Exactly the bytes of a blob. [`ImageError::Unreadable`] says that only this one is lost.

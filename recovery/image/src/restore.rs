@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::StreamExt;
 use onefold_admin::{KeyspaceLimits, NewKeyspace};
 use onefold_files::image::{HIDDEN, LoadStep as FilesStep};
-use onefold_kv::{Compare, LoadStep, Operation, PutRequest, TxnRequest};
+use onefold_kv::{Compare, Operation, PutRequest, RangeRequest, TxnRequest};
 use onefold_records::schema;
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
@@ -223,6 +223,20 @@ impl Restore<'_> {
         }
     }
 
+    /// A loader, unless the target is closed for a standby's sake: the end of the restore would open it.
+    async fn claim(&self, before: &Image) -> Result<Loader, ImageError> {
+        let loader = Loader::claim(self.target).await?;
+        // Whoever closes the target notes that before its own claim, so one of the two sees the other.
+        let halted = self.target.system().range(RangeRequest::key(schema::HALTED.key)).await?;
+        if halted.kvs.is_empty() || before.condition().unfinished.is_some() {
+            return Ok(loader);
+        }
+        refused(
+            "the cluster takes no writes, since a standby is further behind than its --lag-max; wait until `onefold \
+             standby status` says that it does, or run `onefold standby forget` first",
+        )
+    }
+
     /// Reads a part that is loaded whole or not at all: a history with a gap would give wrong values, and records
     /// with a gap wrong rights.
     async fn is_intact(&self, part: Part) -> Result<bool, ImageError> {
@@ -271,7 +285,7 @@ impl Restore<'_> {
         if let Some(by) = self.bump {
             wanted.iter_mut().try_for_each(|it| it.bump(by))?;
         }
-        let mut loader = Loader::claim(self.target).await?;
+        let mut loader = self.claim(&before).await?;
         // Before the cluster is closed, and after the claim: only then is a new cluster sure to have its level.
         let claimed = Image::look(self.target).await?;
         let fits = self.source.manifest().check_target(claimed.manifest());
@@ -371,7 +385,7 @@ impl Restore<'_> {
         };
         check(&before)?;
         self.check_whole(Part::Keyspace(from.to_owned())).await?;
-        let mut loader = Loader::claim(self.target).await?;
+        let mut loader = self.claim(&before).await?;
         let new = NewKeyspace {
             name: name.to_owned(),
             port: wanted.keyspace.port,
@@ -386,7 +400,7 @@ impl Restore<'_> {
             self.plan(&closed).begin_keyspace(&wanted, &mut loader).await?;
             self.plan(&closed).fill_keyspace(&wanted, &mut loader).await?;
         }
-        loader.apply(Step::Keys(name.to_owned(), LoadStep::Open(rand::random()))).await?;
+        loader.apply(Step::open(name)).await?;
         closed.release().await;
         let keyspaces = [(name.to_owned(), wanted.keyspace.head.revision)].into();
         let with_later_users = with_later_users(&[wanted]);

@@ -57,6 +57,7 @@ pub struct Image {
     needed: DropGuard,
     blobs: BlobReader,
     marked: Option<Revision>,
+    copied_until: Option<Timestamp>,
 }
 
 impl Image {
@@ -79,7 +80,12 @@ impl Image {
         Box::pin(async move {
             let give_up = Instant::now() + ROUND_TIMEOUT;
             loop {
-                let image = Self::hold(cluster, cluster.ask::<Take>(&false).await?);
+                // Read first, since a later round of a standby is not in the image.
+                let copied_until = copied_until(cluster.system()).await;
+                let mut image = Self::hold(cluster, cluster.ask::<Take>(&false).await?);
+                if image.condition().is_standby {
+                    image.copied_until = copied_until?;
+                }
                 match image.condition().unfinished {
                     None | Some(Unfinished::Opening) => return Ok(image.without_hidden()),
                     Some(Unfinished::Round) if Instant::now() < give_up => {}
@@ -127,6 +133,7 @@ impl Image {
             needed,
             blobs: BlobReader::default(),
             marked: None,
+            copied_until: None,
         }
     }
 
@@ -346,22 +353,20 @@ impl Source for Image {
         Origin::read(self.cluster.system()).await
     }
 
-    async fn copied_until(&self) -> Result<Option<Timestamp>, ImageError> {
-        if !self.condition().is_standby {
-            return Ok(None);
-        }
-        copied_until(self.cluster.system()).await
+    fn copied_until(&self) -> Option<Timestamp> {
+        self.copied_until
     }
 
     async fn uncopied(&self) -> Result<Missing, ImageError> {
-        if self.condition().is_standby {
-            return uncopied(self.cluster.system()).await;
-        }
+        let Condition { is_standby, is_closed, .. } = self.condition();
         let mut missing = Missing::default();
+        if is_standby {
+            missing = uncopied(self.cluster.system()).await?;
+        }
         for KeyspaceImage { name, head, .. } in &self.manifest().keyspaces {
             // A restore closes its keyspace before it fills it.
-            let awaits_load = head.is_closed && is_blank(head) && !self.condition().is_closed;
-            if head.is_copy || head.is_filling || awaits_load {
+            let awaits_load = head.is_closed && is_blank(head) && !is_closed;
+            if head.is_filling || !is_standby && (head.is_copy || awaits_load) {
                 let reason = "its restore or import had not ended".to_owned();
                 missing.add(Part::Keyspace(name.clone()).to_string(), reason);
             }

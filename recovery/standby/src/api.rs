@@ -127,18 +127,25 @@ pub struct Following {
 pub struct Status {
     /// Which it is.
     pub cluster: ClusterId,
-    /// The time at the node that answers.
+    /// The cluster's time.
     pub now: Timestamp,
     /// If it is a standby.
     pub following: Option<Progress>,
     /// Those that follow it.
     pub standbys: Vec<Standby>,
-    /// Whether it refuses writes because one of them is too far behind.
+    /// Whether some of it may be closed because one of them is or was too far behind.
     pub is_halted: bool,
     /// How it became a primary, if it was a standby.
     pub promotion: Option<Promotion>,
     /// What keeps it from following, or why its last switch did not happen.
     pub problem: Option<String>,
+}
+
+impl Status {
+    /// Whether it refuses writes for a standby's sake. Once none is late, only groups without a leader still do.
+    pub fn refuses_writes(&self) -> bool {
+        self.is_halted && self.standbys.iter().filter_map(Standby::bound).any(|end| end <= self.now)
+    }
 }
 
 /// How a standby stands.
@@ -185,6 +192,13 @@ pub struct Standby {
     pub holds: Timestamp,
     /// See [`Following::lag_max_ms`].
     pub lag_max_ms: Option<u64>,
+}
+
+impl Standby {
+    /// When it is too far behind, unless it reports before then.
+    pub(crate) fn bound(&self) -> Option<Timestamp> {
+        Some(Timestamp(self.holds.get().saturating_add(self.lag_max_ms?)))
+    }
 }
 
 /// With what a standby became a primary.

@@ -26,11 +26,11 @@ use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
     FORMER, HALTED, LOGINS, Moment, ORDER, Order, STANDBYS, STATE, STOPPED, SUCCESSORS, Site,
-    State, Wish, change, now,
+    State, Wish, change,
 };
 use crate::stage::{self, Stage};
 use crate::survey::{self, Surveyor};
-use crate::{POLL_INTERVAL, Services};
+use crate::{POLL_INTERVAL, Services, bound};
 
 /// The error that clients get.
 const REASON: &str = "the cluster is a standby; write to its primary";
@@ -43,6 +43,28 @@ const WASTE_RETRIES: RetryPolicy =
     RetryPolicy::doubling(Duration::from_millis(500), Duration::from_secs(60));
 
 type Outcome<T = ()> = Result<T, ImageError>;
+
+/// What the other site is to be for a round.
+#[derive(Clone, Copy)]
+enum Round {
+    /// A primary.
+    Ordinary,
+    /// A primary that was asked to give way, however far it has come with that.
+    DuringSwitch,
+    /// A primary that has given way.
+    Last,
+}
+
+impl Round {
+    fn can_copy(self, source: Condition) -> bool {
+        let has_role = match self {
+            Self::Ordinary => !source.is_standby,
+            Self::DuringSwitch => true,
+            Self::Last => source.is_standby && source.is_closed,
+        };
+        has_role && source.unfinished.is_none()
+    }
+}
 
 struct Follower {
     loader: Loader,
@@ -127,6 +149,7 @@ impl Follower {
             self.loader.close_records(REASON).await?;
             if let Err(reason) = services.halt(true).await {
                 self.loader.close_data(REASON).await?;
+                bound::note_opening(&self.loader).await?;
                 self.loader.open().await?;
                 if let Err(reason) = services.halt(false).await {
                     tracing::warn!("a service is halted for a while longer: {reason}");
@@ -219,7 +242,7 @@ impl Follower {
 
     async fn ordinary_round(&mut self) -> Outcome {
         let is_first = self.before.is_none();
-        let standby = self.round(false).await?;
+        let standby = self.round(Round::Ordinary).await?;
         if is_first && let Some(expiry) = self.order.following.primary.expiry() {
             let note = LOGINS.record(standby.cluster).put(&expiry);
             change(self.primary.system(), Revision::ZERO, vec![note]).await?;
@@ -227,17 +250,13 @@ impl Follower {
         self.primary.ask::<Report>(&standby).await
     }
 
-    /// The last round is that from a primary which has given way.
-    async fn round(&mut self, is_last: bool) -> Outcome<Standby> {
+    async fn round(&mut self, round: Round) -> Outcome<Standby> {
         let mut own = self.settled().await?;
-        let here = now();
+        let here = own.manifest().taken;
         let source = Image::look(&self.primary).await?.without_hidden();
         let (condition, moment) =
             (source.condition(), Moment { there: source.manifest().taken, here });
-        if condition.is_standby != is_last
-            || condition.unfinished.is_some()
-            || is_last && !condition.is_closed
-        {
+        if !round.can_copy(condition) {
             let other = Site::read(self.primary.system()).await?;
             if let Some(newer) =
                 Newer::find(own.manifest().cluster, &self.order, &self.state, &other)
@@ -521,7 +540,7 @@ impl Follower {
             return Ok(());
         }
         // Nobody takes writes now: this is tried until it is done.
-        while let Err(error) = self.round(true).await.and_then(|_| self.check_all_copied()) {
+        while let Err(error) = self.round(Round::Last).await.and_then(|_| self.check_all_copied()) {
             worker.fail(&error);
             self.note(&error).await?;
         }
@@ -549,7 +568,7 @@ impl Follower {
         Err(ImageError::Refused(reason.to_owned()))
     }
 
-    /// A keyspace that is still being restored at the primary is empty at the standby, and a switch would open it so.
+    /// A switch would break off the restore of a keyspace at the primary, and lose what that has loaded.
     async fn check_keyspaces_are_filled(&self) -> Outcome {
         let source = Image::look(&self.primary).await?;
         let unfinished = source.uncopied().await;
@@ -592,6 +611,8 @@ impl Follower {
         let following =
             Following { primary: back, overwrites: true, ..self.order.following.clone() };
         self.primary.ask::<GiveWay>(&following).await?;
+        let interval = Duration::from_millis(self.order.following.interval_ms);
+        let mut last_round = Instant::now();
         loop {
             let site = match Site::read(self.primary.system()).await {
                 Ok(site) => site,
@@ -604,10 +625,22 @@ impl Follower {
             };
             match site.order {
                 Some(_) if site.state.is_closed => return Ok(()),
-                Some(_) => sleep(POLL_INTERVAL / 4).await,
+                Some(_) if last_round.elapsed() < interval => sleep(POLL_INTERVAL / 4).await,
+                Some(_) => {
+                    last_round = Instant::now();
+                    if let Err(error) = self.round_during_switch().await {
+                        self.note(&error).await?;
+                    }
+                }
                 None => return Err(ImageError::Refused(site.state.problem.unwrap_or_default())),
             }
         }
+    }
+
+    /// The primary takes writes while it saves its services, so the lag and its bound go on too.
+    async fn round_during_switch(&mut self) -> Outcome {
+        let standby = self.round(Round::DuringSwitch).await?;
+        self.primary.ask::<Report>(&standby).await
     }
 
     async fn promote(&mut self, is_planned: bool) -> Outcome {
@@ -615,6 +648,7 @@ impl Follower {
         if let Err(error) = check_whole(own.condition().unfinished) {
             return self.change(withdrawn(&self.order, &self.state, &error)).await;
         }
+        let now = own.manifest().taken;
         // Who comes after this one must not count what clients have written since.
         if self.state.promotion.is_none() {
             let revisions = own
@@ -625,7 +659,7 @@ impl Follower {
                 .collect();
             let (from, holds) =
                 (self.order.following.primary.cluster, self.state.holds.map(|it| it.there));
-            let promotion = Some(Promotion { at: now(), from, is_planned, holds, revisions });
+            let promotion = Some(Promotion { at: now, from, is_planned, holds, revisions });
             let whole = holds.filter(|_| self.state.uncopied.is_empty());
             let origin = |taken| Origin { cluster: from, taken, missing: 0, access_taken: holds };
             let origin = Origin::note(whole.map(origin));
@@ -641,7 +675,7 @@ impl Follower {
             // The other site has all so far. If it never ends a round, that has to show, and the bound has to hold.
             let standby = Standby {
                 cluster: link.cluster,
-                holds: now(),
+                holds: now,
                 lag_max_ms: self.order.following.lag_max_ms,
             };
             changes.push(STANDBYS.record(link.cluster).put(&standby));

@@ -10,7 +10,7 @@
 //! A round is staged whole before its first step is taken. So whenever the primary is lost, the standby has, or can
 //! complete by itself, one moment of it. All that a follower knows is in the cluster; the next one goes on.
 //!
-//! This crate must never copy from a cluster that is a standby itself, but for one that has just given way to it; nor
+//! This crate must never copy from a cluster that is a standby itself, but for one that is giving way to it; nor
 //! take writes after a planned switch before the other site refuses them and all of its data is here.
 //!
 //! Internal to Onefold: this crate has no stable API.
@@ -27,6 +27,7 @@ pub mod metrics;
 pub mod missing;
 pub mod orders;
 pub mod propagation;
+mod reopening;
 mod second_primary;
 mod server;
 mod site;
@@ -41,7 +42,7 @@ use futures::future::BoxFuture;
 pub use mark::standbys_not_upgraded;
 pub use second_primary::SecondPrimary;
 pub use server::StandbyServer;
-pub use site::{current_status, status};
+pub use site::current_status;
 
 /// How often the records are read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -17,6 +17,6 @@ pub fn collect(scope: &mut Scope, status: &Status) {
     }
     if !status.standbys.is_empty() {
         let help = "On a primary: 1 while it refuses writes because a standby lags too far.";
-        scope.gauge("writes_halted", help, status.is_halted);
+        scope.gauge("writes_halted", help, status.refuses_writes());
     }
 }

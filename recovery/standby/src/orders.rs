@@ -6,8 +6,8 @@ use onefold_admin::ListUsers;
 use onefold_image::records::Unfinished;
 use onefold_image::{Cluster, Image, ImageError, Source};
 use onefold_kv::{Kv, Operation};
-use onefold_records::schema;
-use onefold_types::ClusterId;
+use onefold_records::{commit, schema};
+use onefold_types::{ClusterId, Timestamp};
 use tokio::time::timeout;
 
 use crate::api::{
@@ -15,8 +15,8 @@ use crate::api::{
 };
 use crate::deadlock::Newer;
 use crate::site::{
-    FORMER, ORDER, Order, STANDBYS, STATE, STOPPED, SUCCESSORS, Site, State, Wish, change, now,
-    status,
+    FORMER, ORDER, Order, STANDBYS, STATE, STOPPED, SUCCESSORS, Site, State, Wish, change,
+    current_status,
 };
 
 /// How long the other site may take to say how it is.
@@ -73,7 +73,7 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
         return refused("that cluster is a standby itself; follow its primary, or promote it");
     }
     if let Some(data) = image.data().filter(|_| same.is_none() && !following.overwrites) {
-        let own = status(image.manifest().cluster, cluster.system()).await?;
+        let own = current_status(cluster).await?;
         let advice = if other.is_successor_of(&own) {
             "see `onefold standby missing` there"
         } else if own.is_successor_of(&other) {
@@ -90,7 +90,8 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
         keep_bound(&mut following, &former.following);
     }
     let replaces_data = same.is_none() && image.data().is_some();
-    let (since, gives_way) = same.map_or((now(), false), |order| (order.since, order.gives_way));
+    let (since, gives_way) =
+        same.map_or((image.manifest().taken, false), |order| (order.since, order.gives_way));
     // With --overwrite, the operator also gives up the writes that a broken switch has left only here.
     let gives_way = gives_way && !following.overwrites;
     let accepts_loss = following.overwrites && site.state.loss.is_some();
@@ -121,7 +122,7 @@ fn keep_bound(following: &mut Following, former: &Following) {
 ///
 /// # Errors
 /// When the cluster follows a third one, or cannot reach who asks.
-pub async fn give_way(cluster: &Cluster, following: Following) -> Outcome {
+pub async fn give_way(cluster: &Cluster, following: Following, now: Timestamp) -> Outcome {
     let site = Site::read(cluster.system()).await?;
     match site.order {
         Some(order)
@@ -133,7 +134,7 @@ pub async fn give_way(cluster: &Cluster, following: Following) -> Outcome {
         None => {
             ask(&following.primary).await?;
             let order = Order {
-                since: now(),
+                since: now,
                 following,
                 gives_way: true,
                 wish: Wish::Follow,
@@ -262,11 +263,14 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
             "the primary has {STANDBYS_MAX} standbys; `onefold standby forget` one there"
         ));
     }
+    let record = STANDBYS.record(standby.cluster);
     if site.order.is_some() {
+        // A primary that gives way is bound by the record until it has closed, and then deletes it for good.
+        commit(system, vec![record.exists()], vec![record.put(&standby)]).await?;
         return Ok(());
     }
     let writes = vec![
-        STANDBYS.record(standby.cluster).put(&standby),
+        record.put(&standby),
         STOPPED.record(standby.cluster).delete(),
         SUCCESSORS.record(standby.cluster).delete(),
     ];

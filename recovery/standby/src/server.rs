@@ -26,7 +26,7 @@ use crate::api::{
     Switch,
 };
 use crate::second_primary::{self, SecondPrimary};
-use crate::site::{Site, describe, status};
+use crate::site::{Site, describe};
 use crate::{POLL_INTERVAL, Services, bound, follower, mark, metrics, orders};
 
 /// How often the status is read for the metrics, and for the deadline of writes.
@@ -59,7 +59,7 @@ impl StandbyServer {
     /// When no replica of the system group answers.
     pub async fn progress(&self) -> Result<Option<StandbyProgress>, ImageError> {
         let site = Site::read_here(&self.member.system).await?;
-        Ok(site.progress())
+        Ok(site.progress(self.member.time().latest()))
     }
 
     /// How far each standby of this cluster is behind, by the nearest replica.
@@ -68,14 +68,14 @@ impl StandbyServer {
     /// When no replica of the system group answers.
     pub async fn lags(&self) -> Result<Vec<StandbyLag>, ImageError> {
         let site = Site::read_here(&self.member.system).await?;
-        Ok(site.lags())
+        Ok(site.lags(self.member.time().latest()))
     }
 
     /// The other cluster, if both are primaries. They are when the former primary returns after a promotion, is rolled
     /// back to before a switch, or was promoted while this one was away.
     ///
     /// # Errors
-    /// When no replica of the system group answers, or the other cluster refuses the call.
+    /// When no replica of the system group answers.
     pub async fn second_primary(&self) -> Result<Option<SecondPrimary>, ImageError> {
         second_primary::find(&self.member).await
     }
@@ -123,7 +123,8 @@ impl StandbyServer {
     fn note(&self, site: Site) -> Option<Duration> {
         self.services.fence(bound::is_late(&self.member, &site));
         let left = bound::set_write_deadline(&self.member, &site);
-        *self.latest.lock() = Some(describe(self.member.cluster, site));
+        *self.latest.lock() =
+            Some(describe(self.member.cluster, self.member.time().latest(), site));
         left
     }
 
@@ -142,7 +143,8 @@ impl Part for StandbyServer {
     fn register(self: Arc<Self>, router: &mut Router) {
         let member = &self.member;
         router.answer(GetStandby, member, async |member, ()| {
-            status(member.cluster, &member.system).await.map_err(to_remote)
+            let site = Site::read_here(&member.system).await.map_err(to_remote)?;
+            Ok(describe(member.cluster, member.time().latest(), site))
         });
         router.answer(GetUncopied, member, async |member, ()| {
             let site = Site::read_here(&member.system).await.map_err(to_remote)?;
@@ -154,7 +156,8 @@ impl Part for StandbyServer {
         });
         router.answer(GiveWay, member, async |member, following| {
             require_level(&member).await?;
-            orders::give_way(&own_cluster(&member), following).await.map_err(to_remote)
+            let now = member.time().latest();
+            orders::give_way(&own_cluster(&member), following, now).await.map_err(to_remote)
         });
         router.answer(Report, member, async |member, standby| {
             if standby.lag_max_ms.is_some() {

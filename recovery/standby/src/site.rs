@@ -1,16 +1,16 @@
 //! What the system keyspace holds about the other site, as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use onefold_admin::{GetMembers, StandbyLag, StandbyProgress};
+use onefold_admin::{StandbyLag, StandbyProgress};
 use onefold_image::{Cluster, ImageError, Missing};
 use onefold_kv::{Kv, Operation, RangeRequest};
 use onefold_records::{Consistency, Record, Stored, Table, commit, schema};
 use onefold_types::{ClusterId, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Following, Link, Phase, Progress, Promotion, Standby, Status};
+use crate::api::{Following, GetStandby, Link, Phase, Progress, Promotion, Standby, Status};
 use crate::loss::{Loss, Seen};
 
 pub(crate) const ORDER: Record<Order> = schema::STANDBY_ORDER.of();
@@ -70,12 +70,12 @@ pub(crate) struct State {
 }
 
 impl State {
-    fn lag_ms(&self) -> u64 {
-        now().get().saturating_sub(self.holds.map_or(self.since, |moment| moment.here).get())
+    fn lag_ms(&self, now: Timestamp) -> u64 {
+        now.get().saturating_sub(self.holds.map_or(self.since, |moment| moment.here).get())
     }
 }
 
-/// When an image of the primary was taken, by either clock.
+/// When an image of the primary was taken, by the time of either cluster.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Moment {
     pub(crate) there: Timestamp,
@@ -148,20 +148,25 @@ impl Site {
         Ok(site)
     }
 
+    /// Whether the cluster is a primary, or has been told to follow and may still take writes.
+    pub(crate) fn is_open(&self) -> bool {
+        self.order.is_none() || !self.state.is_closed
+    }
+
     /// How the cluster follows its primary, if it is a standby.
-    pub(crate) fn progress(&self) -> Option<StandbyProgress> {
+    pub(crate) fn progress(&self, now: Timestamp) -> Option<StandbyProgress> {
         let order = self.order.as_ref()?;
         let mut progress = StandbyProgress::default();
-        progress.lag = Duration::from_millis(self.state.lag_ms());
+        progress.lag = Duration::from_millis(self.state.lag_ms(now));
         progress.problem.clone_from(&self.state.problem);
         progress.uncopied_files = self.state.uncopied.count;
-        progress.login_left_s = order.following.primary.expiry().map(seconds_until);
+        progress.login_left_s =
+            order.following.primary.expiry().map(|end| seconds_between(now, end));
         Some(progress)
     }
 
     /// Of each standby that has reported here, and is not known to have been promoted since.
-    pub(crate) fn lags(&self) -> Vec<StandbyLag> {
-        let now = now();
+    pub(crate) fn lags(&self, now: Timestamp) -> Vec<StandbyLag> {
         let mut lags = Vec::new();
         for standby in &self.standbys {
             if self.successors.contains(&standby.cluster) {
@@ -172,15 +177,15 @@ impl Site {
             lag.lag_ms = now.get().saturating_sub(standby.holds.get());
             let id = standby.cluster.to_string();
             lag.has_stopped = self.stopped.contains(&id);
-            lag.login_left_s = self.logins.get(&id).copied().map(seconds_until);
+            lag.login_left_s = self.logins.get(&id).copied().map(|end| seconds_between(now, end));
             lags.push(lag);
         }
         lags
     }
 }
 
-fn seconds_until(moment: Timestamp) -> u64 {
-    moment.get().saturating_sub(now().get()) / 1000
+fn seconds_between(start: Timestamp, end: Timestamp) -> u64 {
+    end.get().saturating_sub(start.get()) / 1000
 }
 
 fn value_of<V>(Stored { key, value, .. }: Stored<V>) -> Result<V, ImageError> {
@@ -201,31 +206,18 @@ pub(crate) async fn change(
     Err(ImageError::Cluster("the cluster got another order meanwhile; try again".to_owned()))
 }
 
-pub(crate) fn now() -> Timestamp {
-    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
-}
-
-/// What a cluster is to others, as the nearest replica knows it.
-///
-/// # Errors
-/// When the records cannot be read.
-pub async fn status(cluster: ClusterId, system: &dyn Kv) -> Result<Status, ImageError> {
-    Ok(describe(cluster, Site::read_here(system).await?))
-}
-
-/// The same with every order that was acknowledged.
+/// What a cluster is to others, with every order that was acknowledged.
 ///
 /// # Errors
 /// When the cluster does not answer.
 pub async fn current_status(cluster: &Cluster) -> Result<Status, ImageError> {
-    Ok(describe(cluster.ask::<GetMembers>(&()).await?.cluster, Site::read(cluster.system()).await?))
+    let site = Site::read(cluster.system()).await?;
+    let Status { cluster, now, .. } = cluster.ask::<GetStandby>(&()).await?;
+    Ok(describe(cluster, now, site))
 }
 
-pub(crate) fn describe(
-    cluster: ClusterId,
-    Site { order, state, standbys, is_halted, .. }: Site,
-) -> Status {
-    let now = now();
+pub(crate) fn describe(cluster: ClusterId, now: Timestamp, site: Site) -> Status {
+    let Site { order, state, standbys, is_halted, .. } = site;
     let following = order.map(|Order { following, wish, .. }| Progress {
         primary: following.primary.cluster,
         addresses: following.primary.addresses,
@@ -237,7 +229,7 @@ pub(crate) fn describe(
             Wish::Follow => Phase::Following,
         },
         holds: state.holds.map(|moment| moment.there),
-        lag_ms: state.lag_ms(),
+        lag_ms: state.lag_ms(now),
         interval_ms: following.interval_ms,
         lag_max_ms: following.lag_max_ms,
     });

@@ -15,7 +15,7 @@ const UNSCHEDULED_AGE_S_MAX: u64 = 35 * 24 * 3600;
 
 pub(super) fn judge(cluster: &ClusterReport) -> Option<Finding> {
     let schedule = cluster.backups.as_ref()?;
-    let now_ms = cluster.health_of(cluster.answered_by)?.clock_ms;
+    let now_ms = cluster.now_ms()?;
     let success = schedule.last_success.as_ref();
     let last_ms = success.map_or(schedule.since, |it| it.began).get();
     let age_s = now_ms.saturating_sub(last_ms) / 1000;
@@ -87,7 +87,7 @@ fn unprotected(cluster: &ClusterReport, coverage: &BackupCoverage) -> Option<Fin
     }
     let mut problem = "the cluster has data, and knows of no backup".to_owned();
     if let Some(taken) = coverage.last_taken {
-        let now_ms = cluster.health_of(cluster.answered_by)?.clock_ms;
+        let now_ms = cluster.now_ms()?;
         let age_s = now_ms.saturating_sub(taken.get()) / 1000;
         if age_s <= UNSCHEDULED_AGE_S_MAX {
             return None;

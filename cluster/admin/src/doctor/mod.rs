@@ -92,6 +92,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(report.standby_lags.iter().filter_map(standbys::judge));
     findings.extend(report.second_primary.map(standbys::second_primary));
     findings.extend(report.successor.map(standbys::successor));
+    findings.extend(report.refusing_former_primary.map(standbys::refusing_former_primary));
     findings.extend(report.notifications.iter().flat_map(notifications::judge));
     findings.extend(report.imports.iter().filter_map(imports::judge));
     findings.extend(report.nodes.iter().flat_map(named_keys::judge));

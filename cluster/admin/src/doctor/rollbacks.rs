@@ -61,8 +61,9 @@ pub(super) fn judge_unaccepted(cluster: &ClusterReport) -> Option<Finding> {
     let has_fork =
         forks.any(|rollback| matches!(*rollback, Rollback::ForkOf(node) if is_gone(node)));
     let problem = "machines were started from older disks or snapshots, and that rollback is not accepted yet";
-    let remedy = "remove again the users, access keys and rights that were removed since those disks, and check the \
-                  retention of backups; then run `onefold node revive --accept-rollback`";
+    let remedy = "keep `set-aside/` on a renewed node, which may have the last copy of the lost writes. Remove again \
+                  the users, access keys and rights that were removed since those disks, and check the retention \
+                  of backups; then run `onefold node revive --accept-rollback`";
     (has_fork && forked_nodes(cluster).is_empty())
         .then(|| Finding::new(Severity::Warning, Check::Replicas, problem.to_owned(), remedy))
 }

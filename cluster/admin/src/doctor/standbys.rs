@@ -47,6 +47,18 @@ pub(super) fn second_primary(cluster: ClusterId) -> Finding {
     Finding::new(Severity::Warning, Check::Writes, problem, &remedy)
 }
 
+/// The former primary cannot be asked whether it takes writes, nor be told that it was replaced.
+pub(super) fn refusing_former_primary(cluster: ClusterId) -> Finding {
+    let problem = format!(
+        "cluster {cluster}, whose place this one has taken, refuses this one's login, and may take writes too"
+    );
+    let remedy = format!(
+        "keep clients away from it, save what `onefold standby missing --from-login FILE` lists with a new login, and \
+         then have it follow this cluster; if both are meant to take writes, run `onefold standby forget {cluster}`"
+    );
+    Finding::new(Severity::Warning, Check::Writes, problem, &remedy)
+}
+
 /// This cluster was away when the other one was promoted, and lacks what that has acknowledged since.
 pub(super) fn successor(cluster: ClusterId) -> Finding {
     let problem = format!("cluster {cluster} was promoted, and has taken the place of this one");

@@ -184,6 +184,8 @@ pub struct ClusterReport {
     pub second_primary: Option<ClusterId>,
     /// The cluster that has taken the place of this one, while both are primaries. Part `health`.
     pub successor: Option<ClusterId>,
+    /// The cluster whose place this one has taken, if its nodes run but refuse this one's login. Part `health`.
+    pub refusing_former_primary: Option<ClusterId>,
 
     /// The services. Part `services`.
     #[serde(with = "onefold_types::packed")]
@@ -253,6 +255,14 @@ impl ClusterReport {
     /// The machine of one node, if it tells of it.
     pub fn health_of(&self, node: NodeId) -> Option<&Health> {
         self.nodes.iter().find(|member| member.node == node)?.health.as_ref()
+    }
+
+    /// The cluster's time in milliseconds, or without a majority the clock of the node that gathered the report.
+    pub(crate) fn now_ms(&self) -> Option<u64> {
+        match self.time {
+            Some(time) => Some(time.latest().get()),
+            None => Some(self.health_of(self.answered_by)?.clock_ms),
+        }
     }
 
     /// What the check of files has found in all namespace groups whose leaders answer. Nothing below level 5.

@@ -242,10 +242,8 @@ fn a_keyspace_is_restored_only_from_a_backup_that_has_it_whole() {
     site.must(&at(2, "onefold kv put open yes"));
 }
 
-#[simulated]
-#[tokio::test(flavor = "multi_thread")]
-async fn a_backup_does_not_pass_off_a_keyspace_under_restore_as_empty() {
-    let site = two_clusters();
+/// Leaves the keyspace `shop` of the first cluster as a restore does that has just begun.
+async fn begin_restore_of_shop(site: &Site) {
     site.must(&at(1, "onefold kv keyspace create shop"));
     let client = Client::new(vec![site.must("printf %s $PEER1")]).expect("an address");
     let cluster = Cluster::new(client.any_node().clone());
@@ -255,9 +253,33 @@ async fn a_backup_does_not_pass_off_a_keyspace_under_restore_as_empty() {
     for step in [kv::LoadStep::Close(closure), begin] {
         loader.apply(Step::Keys("shop".to_owned(), step)).await.expect("the load goes on");
     }
+}
 
+#[simulated]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_does_not_pass_off_a_keyspace_under_restore_as_empty() {
+    let site = two_clusters();
+    begin_restore_of_shop(&site).await;
     site.refuses(&at(1, "onefold backup create saved"), "shop");
     site.refuses(&at(1, "onefold backup restore saved --keyspace shop"), "had not ended");
+}
+
+#[simulated]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_does_not_pass_off_a_keyspace_under_restore_as_empty() {
+    let site = two_clusters();
+    site.must(&at(1, "onefold kv put colour blue; onefold backup create earlier"));
+    begin_restore_of_shop(&site).await;
+    site.must(&at(2, "onefold standby follow --from $PEER1 --interval 300ms"));
+    site.until(&at(2, "onefold standby status | grep ': following'"));
+    site.refuses(&at(2, "onefold standby switch"), "has not ended at the primary");
+    site.refuses(&at(2, "onefold backup create saved"), "shop");
+
+    site.must(&at(2, "onefold standby promote --force; onefold kv put colour red"));
+    site.must(&at(2, "fails onefold kv --keyspace shop get colour"));
+    site.must(&at(2, "(onefold doctor || true) | grep shop"));
+    site.must(&at(2, "onefold backup restore earlier --keyspace default --to shop"));
+    site.must(&at(2, "onefold kv --keyspace shop get colour | grep blue"));
 }
 
 #[simulated]

@@ -77,6 +77,7 @@ mod services_unchanged;
 mod single_node;
 mod slow;
 mod standby;
+mod standby_failures;
 mod surface;
 mod survival;
 mod tables;

@@ -35,6 +35,16 @@ pub(crate) fn follow(primary: &LocalCluster, flags: &str) -> String {
     format!("onefold standby follow --from {} --interval 300ms {flags}", primary.nodes[0].peer)
 }
 
+/// Two clusters of one node each, at `$PEER1` and `$PEER2`.
+pub(crate) fn two_sites() -> Site {
+    let mut site = Site::new();
+    for node in [1, 2] {
+        site.start(node, "");
+        site.until(&format!("grep 'is ready' n{node}.log"));
+    }
+    site
+}
+
 /// What each of two counters answers next.
 fn count(cluster: &mut LocalCluster, folder: &Path) -> String {
     let ask = r#"for name in pair durable; do
@@ -160,11 +170,7 @@ async fn a_standby_is_switched_to_and_back_and_promoted() {
 #[simulated]
 #[test]
 fn a_switch_brings_the_last_write_and_closes_the_former_primary() {
-    let mut site = Site::new();
-    for node in [1, 2] {
-        site.start(node, "");
-        site.until(&format!("grep 'is ready' n{node}.log"));
-    }
+    let site = two_sites();
     site.must("onefold --endpoint $PEER2 standby follow --from $PEER1");
     site.must("onefold --endpoint $PEER1 kv put colour blue");
     site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold standby switch; onefold kv put size 1");

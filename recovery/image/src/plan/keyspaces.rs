@@ -112,7 +112,8 @@ impl Plan<'_> {
         if has.is_none_or(|has| !has.head.is_closed) {
             sink.push(Step::close(name, self.reason)).await?;
         }
-        if self.begun(wanted).is_none() {
+        let stays_unfilled = head.is_filling && has.is_some_and(|has| has.head.is_filling);
+        if !stays_unfilled && (head.is_filling || self.begun(wanted).is_none()) {
             let (line, revision, compacted) = (wanted.line(), head.revision, head.compacted);
             sink.push(wanted.step(LoadStep::Begin { line, revision, compacted })).await?;
         }
@@ -125,6 +126,10 @@ impl Plan<'_> {
         sink: &mut dyn Sink,
     ) -> Result<(), ImageError> {
         let (head, begun) = (&wanted.keyspace.head, self.begun(wanted));
+        // The source has nothing of a keyspace that is being filled. Left unfinished, the copy never passes for empty.
+        if head.is_filling {
+            return Ok(());
+        }
         let state = |head: &StoreHead| (head.line, head.revision, head.digest);
         let is_filled =
             |has: &StoreHead| state(has) == state(head) && has.compacted >= head.compacted;

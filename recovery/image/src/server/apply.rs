@@ -77,8 +77,10 @@ async fn apply(
         }
         Step::Keys(name, step) => return keys(server, &name, Load { epoch, step }, tag).await,
         Step::Files(steps) => {
-            let opens = steps.iter().any(|step| matches!(step, FilesStep::Open));
-            if opens && has_feature(server, Feature::AccountLimits).await? {
+            // Steps that close and open at once bring no quotas.
+            let closes = steps.iter().any(|step| matches!(step, FilesStep::Close(_)));
+            let ends_load = steps.contains(&FilesStep::Open) && !closes;
+            if ends_load && has_feature(server, Feature::AccountLimits).await? {
                 enforce_loaded_quotas(&server.member, &server.files).await?;
             }
             server

@@ -159,11 +159,7 @@ impl Router<'_> {
         while let Some(answer) = answers.next().await {
             match answer {
                 Ok(Reply::Done) => {}
-                Err(error)
-                    if error.is_retryable() || matches!(error, FilesError::Unknown { .. }) =>
-                {
-                    outcome = Err(error);
-                }
+                Err(error) if may_pass(&error) => outcome = Err(error),
                 answer => return answer,
             }
         }
@@ -171,7 +167,7 @@ impl Router<'_> {
     }
 
     /// Steps of a load that change no bucket which users see. The root closes first and opens last, and takes no
-    /// new group in between.
+    /// new group in between. A group that does not answer holds up no other, and its error is the answer.
     pub(super) async fn load(self, load: &Load, tag: SessionTag) -> Result<Reply, FilesError> {
         let mut everywhere = vec![];
         for step in &load.steps {
@@ -189,11 +185,22 @@ impl Router<'_> {
         if !opens {
             self.run_in(ROOT, &own, Some(tag)).await?;
         }
+        let mut answers = Vec::new();
         if !everywhere.is_empty() {
             let command = &Command::Load(Load { epoch: load.epoch, steps: everywhere });
             let groups = self.others().await?.into_iter();
-            try_join_all(groups.map(|group| self.run_in(group, command, Some(tag)))).await?;
+            answers = join_all(groups.map(|group| self.run_in(group, command, Some(tag)))).await;
         }
-        if opens { self.run_in(ROOT, &own, Some(tag)).await } else { Ok(Reply::Done) }
+        if opens {
+            answers.push(self.run_in(ROOT, &own, Some(tag)).await);
+        }
+        // A repeated step is refused by the groups that have taken it, which must not hide one that still lacks it.
+        let errors = answers.into_iter().filter_map(Result::err);
+        errors.max_by_key(may_pass).map_or(Ok(Reply::Done), Err)
     }
+}
+
+/// Whether the same command may succeed when it is sent again.
+fn may_pass(error: &FilesError) -> bool {
+    error.is_retryable() || matches!(error, FilesError::Unknown { .. })
 }
