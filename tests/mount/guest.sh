@@ -6,7 +6,8 @@ code=0
 for test in "$@"; do
   SECONDS=0
   if [ "$test" = torture ]; then
-    "$ONEFOLD" torture --workloads mounts --faults kill --nodes 1 --seconds 60 --liveness-seconds 60 "${flags[@]}" || code=1
+    # An emulated node would not have started again before the next kill, and no caller would get anything done.
+    "$ONEFOLD" torture --workloads mounts --faults pause --nodes 1 --seconds 60 --liveness-seconds 60 "${flags[@]}" || code=1
   else
     python3 -B -m unittest -v "$test" || code=1
   fi
