@@ -16,7 +16,7 @@ pub(crate) struct Halted(Mutex<Option<Halt>>);
 
 struct Halt {
     since: Instant,
-    /// Of the last snapshot that began during the halt.
+    /// The outcome of the last snapshot that began during the halt.
     snapshot: Option<Result<(), String>>,
 }
 
