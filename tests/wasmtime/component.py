@@ -19,6 +19,9 @@ Headers = list[tuple[str, bytes]]
 RESOURCES = """fields incoming-request incoming-body future-trailers outgoing-response outgoing-body
 response-outparam outgoing-request request-options incoming-response future-incoming-response""".split()
 
+# An adapter asks its node these. Here no client leaves, and no work is stopped.
+NODE_ANSWERS = {"request-state": "open", "set-background-task": None, "failed-background-task": 0}
+
 
 def new(resource: str) -> model.ResourceHost:
     """A request has at most one resource of each type and use, so none needs an identity."""
@@ -99,7 +102,7 @@ class Server(http.server.HTTPServer):
         self.open_input = export(store, streams, "input")
         self.open_output = export(store, streams, "output")
         for name, imported in component.type.imports(store.engine).items():
-            if name.startswith("wasi:http/"):
+            if name.startswith(("wasi:http/", "onefold:service/")):
                 assert isinstance(imported, model.ComponentInstanceType)
                 with linker.root() as top, top.add_instance(name) as interface:
                     self.define(interface, list(imported.exports(store.engine)))
@@ -111,6 +114,8 @@ class Server(http.server.HTTPServer):
             if name in RESOURCES:
                 kind = model.ResourceType.host(RESOURCES.index(name))
                 interface.add_resource(name, kind, lambda _store, _resource: None)
+            elif name in NODE_ANSWERS:
+                interface.add_func(name, lambda *_, answer=NODE_ANSWERS[name]: answer)
             elif name.startswith("[") or name in ("handle", "http-error-code"):
                 interface.add_func(name, functools.partial(self.call, name.rpartition("]")[2]))
 

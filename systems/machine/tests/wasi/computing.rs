@@ -8,12 +8,8 @@ use onefold_pair::process::{Input, StepContext};
 use onefold_pair::{Budget, INTERRUPTED, Timing};
 
 use crate::commands::modules;
-use crate::driver::Driver;
+use crate::driver::{Driver, seconds};
 use crate::handlers::HANDLER;
-
-const fn seconds(seconds: u64) -> Budget {
-    Budget::Time { limit_ms: seconds * 1000, interrupt: None }
-}
 
 #[test]
 fn a_program_computes_beyond_the_fuel_of_an_event() {

@@ -30,6 +30,10 @@ pub(crate) fn build(selection: &str, target: &str, file: &str) -> Option<Module>
     Some(Engine::new(LIMITS).compile(&bytes).unwrap())
 }
 
+pub(crate) const fn seconds(seconds: u64) -> Budget {
+    Budget::Time { limit_ms: seconds * 1000, interrupt: None }
+}
+
 fn plain_launch() -> Launch {
     Launch { arguments: vec!["program".to_owned()], ..Launch::default() }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use onefold_machine::{Engine, Limits, Module};
 use onefold_pair::process::{Input, Launch};
 
-use crate::driver::Driver;
+use crate::driver::{Driver, seconds};
 use crate::plain::{Wasmtime, in_repository, run};
 
 /// Longer than any example sleeps.
@@ -163,6 +163,8 @@ fn go() {
 fn c_with_sqlite() {
     Example::build("c");
     let Some(mut example) = Example::start("c") else { return };
+    // Nodes limit a request by time. These take more instructions than one event has.
+    example.ours.budget = seconds(600);
     let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200000) \
                 SELECT i, printf('%06d%.494c', i * 7919 % 200000, 'x') AS key FROM n\n";
     let lookup = "SELECT i FROM t INDEXED BY keys WHERE key > '007919' ORDER BY key LIMIT 1\n";
@@ -179,5 +181,6 @@ fn c_with_sqlite() {
     assert_eq!(example.ours.say(client, "BEGIN; DELETE FROM t WHERE i < 5000\n"), "ok\n");
     let files = example.ours.process().files();
     example.ours = Driver::launch(&example.module, &Launch::default(), Some(&files));
+    example.ours.budget = seconds(600);
     example.converse(&[(lookup, "1\nok\n"), ("PRAGMA integrity_check\n", "ok\nok\n")]);
 }
