@@ -19,7 +19,7 @@ Headers = list[tuple[str, bytes]]
 RESOURCES = """fields incoming-request incoming-body future-trailers outgoing-response outgoing-body
 response-outparam outgoing-request request-options incoming-response future-incoming-response""".split()
 
-# An adapter asks its node these. Here no client leaves, and no work is stopped.
+# The answers to the calls that an adapter makes to its node. No client leaves, and no work fails.
 NODE_ANSWERS = {"request-state": "open", "set-background-task": None, "failed-background-task": 0}
 
 

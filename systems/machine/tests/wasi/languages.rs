@@ -163,7 +163,7 @@ fn go() {
 fn c_with_sqlite() {
     Example::build("c");
     let Some(mut example) = Example::start("c") else { return };
-    // Nodes limit a request by time. These take more instructions than one event has.
+    // Nodes limit a request by time. These SQL statements need more than the fuel of one event.
     example.ours.budget = seconds(600);
     let fill = "CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200000) \
                 SELECT i, printf('%06d%.494c', i * 7919 % 200000, 'x') AS key FROM n\n";
