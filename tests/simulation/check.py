@@ -27,7 +27,7 @@ def main() -> bool:
     coverage = steps.add_parser("coverage", help="fail unless enough of a node's lines run")
     coverage.add_argument("explorer", type=absolute)
     coverage.add_argument("tests", type=absolute, help="the program of the tests `cluster`")
-    coverage.add_argument("--seconds", type=int, help="begin no further run after this time")
+    coverage.add_argument("--all", action="store_true", help="go on when enough lines have run")
 
     arguments = parser.parse_args()
     program = Program(arguments.folder)
@@ -37,7 +37,7 @@ def main() -> bool:
     if not program.path.exists():
         parser.error(f"there is no {program.path}; run the step `build` first")
     if arguments.step == "coverage":
-        return lines.check(program, arguments.explorer, arguments.tests, arguments.seconds)
+        return lines.check(program, arguments.explorer, arguments.tests, arguments.all)
     for name in set(arguments.bug) - set(bugs.BUGS):
         parser.error(f"there is no bug {name}; choose from: {', '.join(bugs.BUGS)}")
     return bugs.check(program, arguments.explorer, arguments.bug, arguments.seconds)

@@ -7,6 +7,7 @@ import subprocess
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from program import ROOT, Program
@@ -30,21 +31,35 @@ SIMULATED_TEST = r"#\[simulated\]\n(?:#.*\n)*(?:async )?fn (\w+)"
 TESTS = ROOT / "crates/cli/tests/cluster"
 
 
-def check(program: Program, explorer: Path, tests: Path, seconds: int | None) -> bool:
+@dataclass(frozen=True)
+class Coverage:
+    """How many lines each crate has, and how many of them have run."""
+
+    lines: Counter[str]
+    covered: Counter[str]
+
+    def is_enough(self) -> bool:
+        return 100 * self.covered.total() >= PERCENT_MIN * self.lines.total()
+
+
+def check(program: Program, explorer: Path, tests: Path, runs_all: bool) -> bool:
+    """The share only grows, so the runs end once it is enough, unless all are asked for."""
     variables = program.reset_counters("coverage")
     began = time.monotonic()
     has_passed = True
-    for run in interleave([SEEDS, *simulated_tests()]):
-        if seconds is not None and time.monotonic() - began > seconds:
+    for runs in rounds([SEEDS, *simulated_tests()]):
+        for run in runs:
+            if isinstance(run, int):
+                failure = run_seed(program, explorer, variables, run)
+            else:
+                failure = run_test(program, tests, variables, run)
+            print(f"{time.monotonic() - began:5.0f} s  {run}: {failure or 'ok'}", flush=True)
+            has_passed &= not failure
+        if not runs_all and measure(program).is_enough():
             break
-        if isinstance(run, int):
-            explored = program.explore(explorer, variables, f"--seed={run}")
-            failure = explored.violation and f"{explored.violation}\n{explored.replay}"
-        else:
-            failure = run_test(program, tests, variables, run)
-        print(f"{time.monotonic() - began:5.0f} s  {run}: {failure or 'ok'}", flush=True)
-        has_passed &= not failure
-    return report(program) and has_passed
+    coverage = measure(program)
+    report(coverage)
+    return coverage.is_enough() and has_passed
 
 
 def simulated_tests() -> Iterator[list[str]]:
@@ -55,10 +70,16 @@ def simulated_tests() -> Iterator[list[str]]:
         yield ["::".join([*module, name]) for name in names]
 
 
-def interleave(lists: list[Sequence[int | str]]) -> Iterator[int | str]:
-    """Takes one of each in turn, so that a run with a time limit has some of every subject."""
-    for turn in itertools.zip_longest(*lists):
-        yield from (run for run in turn if run is not None)
+def rounds(lists: list[Sequence[int | str]]) -> Iterator[list[int | str]]:
+    """A round takes one of each list, so that it has some of every subject."""
+    for runs in itertools.zip_longest(*lists):
+        yield [run for run in runs if run is not None]
+
+
+def run_seed(program: Program, explorer: Path, variables: dict[str, str], seed: int) -> str | None:
+    """Returns the violation of a seed that fails, with the command that replays it."""
+    explored = program.explore(explorer, variables, f"--seed={seed}")
+    return explored.violation and f"{explored.violation}\n{explored.replay}"
 
 
 def run_test(program: Program, tests: Path, variables: dict[str, str], name: str) -> str | None:
@@ -97,7 +118,7 @@ def export(program: Program) -> str:
     return lcov
 
 
-def report(program: Program) -> bool:
+def measure(program: Program) -> Coverage:
     crates = counted_crates(program)
     lines: Counter[str] = Counter()
     covered: Counter[str] = Counter()
@@ -108,13 +129,17 @@ def report(program: Program) -> bool:
             counts = re.findall(r"^DA:\d+,(\d+)", record, re.MULTILINE)
             lines[crate] += len(counts)
             covered[crate] += len(counts) - counts.count("0")
+    if not lines:
+        raise SystemExit(f"The counters of {program.path} name no crate of a node.")
+    return Coverage(lines, covered)
 
-    rows = [(crate, covered[crate], lines[crate]) for crate in sorted(lines)]
-    total = ("total", sum(covered.values()), sum(lines.values()))
+
+def report(coverage: Coverage) -> None:
+    lines = coverage.lines
+    rows = [(crate, coverage.covered[crate], lines[crate]) for crate in sorted(lines)]
+    total = ("total", coverage.covered.total(), lines.total())
     print(f"\n{'crate':26}{'run':>8}{'lines':>8}")
     for name, run, count in [*rows, total]:
         print(f"{name:26}{run:8}{count:8}{100 * run / count:7.1f} %")
-    is_enough = 100 * total[1] >= PERCENT_MIN * total[2]
-    if not is_enough:
+    if not coverage.is_enough():
         print(f"Less than {PERCENT_MIN} % of the lines have run.")
-    return is_enough
