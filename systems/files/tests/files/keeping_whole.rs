@@ -117,10 +117,22 @@ async fn replicas_damaged_in_different_places_give_one_whole_file() {
     .await;
 }
 
+async fn wait_until_all_hold_the_same(files: &dyn FileSystem) {
+    eventually("each node holds as much as the others", || async {
+        let usage = files.usage().await.ok()?;
+        let is_whole = usage.chunks_under_replicated == 0 && usage.repairs_running == 0;
+        let used: BTreeSet<_> = usage.servers.iter().map(|server| server.used_bytes).collect();
+        (is_whole && used.len() == 1).then_some(())
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_returns_keeps_what_it_has_and_gets_what_it_missed() {
     let mut cluster = Cluster::start(3).await;
     put(&cluster.files(3), "before", &content(70 << 20, 1)).await.unwrap();
+    // A write goes on without a node that is slow, whose replica is then rightly copied.
+    wait_until_all_hold_the_same(&cluster.files(1)).await;
     let inodes = |folder: std::path::PathBuf| -> BTreeSet<_> {
         let inode = |path| (std::fs::metadata(&path).unwrap().ino(), path);
         chunk_files(&folder).into_iter().map(inode).collect()
@@ -130,13 +142,7 @@ async fn a_node_that_returns_keeps_what_it_has_and_gets_what_it_missed() {
     let files = cluster.files(1);
     put(&files, "meanwhile", &content(70 << 20, 2)).await.unwrap();
     cluster.restart(3).await;
-    eventually("it holds as much as the others", || async {
-        let usage = files.usage().await.ok()?;
-        let is_whole = usage.chunks_under_replicated == 0 && usage.repairs_running == 0;
-        let used: BTreeSet<_> = usage.servers.iter().map(|server| server.used_bytes).collect();
-        (is_whole && used.len() == 1).then_some(())
-    })
-    .await;
+    wait_until_all_hold_the_same(&files).await;
     assert!(inodes(cluster.folder(3)).is_superset(&kept), "no replica was copied in vain");
     assert!(get(&cluster.files(3), "meanwhile").await.unwrap() == content(70 << 20, 2));
 }

@@ -349,10 +349,11 @@ async fn everything_is_there_after_all_nodes_restarted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_bytes_leave_the_disks() {
-    let cluster = Cluster::start_with(3, Duration::from_millis(100)).await;
-    let files = cluster.files(1);
-    put(&files, "x", &content(65 << 20, 1)).await.unwrap();
-    files.remove(BUCKET, "x").await.unwrap();
+    let mut cluster = Cluster::start(3).await;
+    put(&cluster.files(1), "x", &content(65 << 20, 1)).await.unwrap();
+    // So short a grace would also collect the chunks of an upload that a busy machine delays.
+    cluster.restart_all_with(Duration::from_millis(100)).await;
+    cluster.files(1).remove(BUCKET, "x").await.unwrap();
     eventually("the full chunk is gone everywhere", || async {
         let sizes = (1..=3).flat_map(|node| chunk_files(&cluster.folder(node)));
         let sizes = sizes.map(|path| std::fs::metadata(path).map_or(0, |data| data.len()));

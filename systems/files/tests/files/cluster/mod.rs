@@ -206,6 +206,18 @@ impl Cluster {
         self.restart_as(node, ClusterId(1)).await.expect("a good folder");
     }
 
+    /// Stops all nodes, and starts them with another grace for garbage.
+    pub(crate) async fn restart_all_with(&mut self, garbage_grace: Duration) {
+        let nodes = 1..=self.nodes.len() as u64;
+        for node in nodes.clone() {
+            self.stop(node).await;
+        }
+        self.garbage_grace = garbage_grace;
+        for node in nodes {
+            self.restart(node).await;
+        }
+    }
+
     pub(crate) async fn restart_as(
         &mut self,
         node: u64,
