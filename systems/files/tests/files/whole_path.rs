@@ -351,7 +351,7 @@ async fn everything_is_there_after_all_nodes_restarted() {
 async fn removed_bytes_leave_the_disks() {
     let mut cluster = Cluster::start(3).await;
     put(&cluster.files(1), "x", &content(65 << 20, 1)).await.unwrap();
-    // So short a grace would also collect the chunks of an upload that a busy machine delays.
+    // The grace is shortened only now, or it would end during an upload that a busy machine delays.
     cluster.restart_all_with(Duration::from_millis(100)).await;
     cluster.files(1).remove(BUCKET, "x").await.unwrap();
     eventually("the full chunk is gone everywhere", || async {
