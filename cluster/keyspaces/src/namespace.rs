@@ -1,7 +1,7 @@
 //! Applies the catalog to this node's replicas of the namespace's further groups, and tells the file system where
 //! each group is.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use onefold_admin::KeyspaceState;
@@ -17,32 +17,29 @@ use onefold_worker::Worker;
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Keeps the node in line with the catalog. Groups with an index above `wanted` get no buckets. Never ends.
+///
+/// `stored` names the replicas with which the node has started, retired ones included.
 pub async fn follow_namespace_groups(
     member: &Membership,
     groups: &NamespaceGroups,
+    stored: &BTreeSet<GroupId>,
     wanted: Option<u8>,
     worker: &Worker,
 ) {
     let mut changes = member.catalog.subscribe();
-    let stored = member
-        .host
-        .status()
-        .into_iter()
-        .map(|it| it.group)
-        .filter(|it| it.namespace_index().is_some());
-    let mut replicas: BTreeMap<GroupId, Group> =
-        stored.filter_map(|it| Some((it, member.host.group(it)?))).collect();
+    let mut hosted = stored.clone();
     let mut served = BTreeSet::new();
     loop {
         let catalog = changes.borrow_and_update().clone();
         let (mut places, mut outcome, mut is_waiting) = (Vec::new(), Ok(()), false);
         for record in catalog.namespace_groups().filter(|it| it.state != KeyspaceState::Deleting) {
             let (group, is_held) = (record.group, record.members.contains(&member.id));
-            if is_held && !replicas.contains_key(&group) {
-                outcome = outcome
-                    .and(create(member, record).await.map(|it| drop(replicas.insert(group, it))));
+            // A group that moves back takes up its retired replica again.
+            if is_held && member.host.group(group).is_none() {
+                outcome = outcome.and(create(member, record).await);
             }
-            let replica = replicas.get(&group).cloned();
+            let replica = member.host.group(group);
+            hosted.extend(replica.as_ref().map(Group::id));
             let is_ready = |it: &Group| {
                 served.contains(&group) || !it.is_retired() && has_caught_up(&it.status())
             };
@@ -59,8 +56,7 @@ pub async fn follow_namespace_groups(
                 || catalog.of_group(*group).is_some_and(|it| it.state == KeyspaceState::Deleting)
         };
         groups.place(places, catalog.next);
-        for group in Vec::from_iter(replicas.keys().copied().filter(is_gone)) {
-            replicas.remove(&group);
+        for group in Vec::from_iter(hosted.extract_if(.., is_gone)) {
             outcome = outcome.and(member.host.destroy_group(group).await.map(drop));
         }
         worker.record(&outcome);
@@ -71,8 +67,10 @@ pub async fn follow_namespace_groups(
     }
 }
 
-async fn create(member: &Membership, record: &KeyspaceRecord) -> Result<Group, GroupError> {
+async fn create(member: &Membership, record: &KeyspaceRecord) -> Result<(), GroupError> {
     let (group, machine) = (record.group, Box::new(NamespaceGroup(record.group)));
     let spec = group_spec(group, member.id, &record.founders, &record.members, machine);
-    member.host.create_group(spec).await.inspect(|_| tracing::info!("holds the group {group}"))
+    member.host.create_group(spec).await?;
+    tracing::info!("holds the group {group}");
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! Opening the storage, the groups and the systems of a node, the lowest first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -49,6 +49,14 @@ const REPLAY_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// What each key-value store on the node tells its watchers.
 type Feeds = BTreeMap<GroupId, Feed>;
 
+/// The groups with which a node starts, retired replicas included.
+struct StartedGroups {
+    host: Host,
+    feeds: Feeds,
+    /// The further groups of the namespace.
+    of_namespace: BTreeSet<GroupId>,
+}
+
 /// What users' data and programs are in.
 pub(crate) struct Systems {
     /// The default keyspace.
@@ -56,6 +64,8 @@ pub(crate) struct Systems {
     /// Where calls of other processes find each keyspace.
     pub(crate) stores: Keyspaces,
     pub(crate) files: FilesNode,
+    /// The further groups of the namespace of which the node had a replica at its start.
+    pub(crate) stored_namespace_groups: BTreeSet<GroupId>,
     pub(crate) mapreduce: Arc<MapReduceNode>,
     pub(crate) services: Option<ServicesNode>,
 }
@@ -97,7 +107,7 @@ pub(crate) async fn open(
     if groups.as_ref().is_err_and(|error| error.table_damage().is_some()) {
         data_dir.note_table_damage()?;
     }
-    let (host, feeds) = groups?;
+    let StartedGroups { host, feeds, of_namespace: stored_namespace_groups } = groups?;
     let has_kept_damage = data_dir.is_table_damaged();
     if has_kept_damage {
         host.tolerate_table_damage();
@@ -126,10 +136,11 @@ pub(crate) async fn open(
     let services = start_services(config, &data_dir, &member, security, &stores, &kv, &files);
     data_dir.close_to_others();
 
+    let mapreduce = Arc::new(mapreduce);
     Ok(Opened {
         started,
         member,
-        systems: Systems { kv, stores, files, mapreduce: Arc::new(mapreduce), services },
+        systems: Systems { kv, stores, files, stored_namespace_groups, mapreduce, services },
         storage: Storage { log, table, has_kept_damage, data_dir: SharedDataDir::new(data_dir) },
     })
 }
@@ -142,7 +153,7 @@ async fn start_groups(
     log: &Log,
     recovered: Recovered,
     table: &Arc<dyn Table>,
-) -> Result<(Host, Feeds), NodeError> {
+) -> Result<StartedGroups, NodeError> {
     let founders = joined.formed.founders();
     let members = joined.formed.members.iter().map(|member| member.id).collect();
     let mut feeds = Feeds::new();
@@ -152,7 +163,8 @@ async fn start_groups(
         group_spec(GroupId::KV, joined.id, &founders, &members, store(GroupId::KV)),
         group_spec(GroupId::NAMESPACE, joined.id, &founders, &members, Box::new(Namespace)),
     ];
-    for group in stored_catalog_groups(table, &recovered)? {
+    let stored = stored_catalog_groups(table, &recovered)?;
+    for &group in &stored {
         let machine: Box<dyn StateMachine> =
             if group.is_namespace() { Box::new(NamespaceGroup(group)) } else { store(group) };
         groups.push(GroupSpec::new(group, catalog_formation(joined.id, &joined.formed), machine));
@@ -167,7 +179,8 @@ async fn start_groups(
     let logged: Vec<_> = logged.collect();
     let host = blocking(move || Host::start(config, log, recovered, table, peers, groups)).await?;
     replayed(&host, &logged).await;
-    Ok((host, feeds))
+    let of_namespace = stored.into_iter().filter(|group| group.is_namespace()).collect();
+    Ok(StartedGroups { host, feeds, of_namespace })
 }
 
 /// Waits until the groups have applied what their logs knew to be committed. The table of a process that was

@@ -91,9 +91,10 @@ fn plan_own_workers(config: &NodeConfig, parts: &Parts, workers: &mut Workers) {
         )
         .await
     });
-    let state = (member.clone(), systems.files.files().groups().clone());
-    workers.add("namespace-reconciler", &state, async move |(member, groups), worker| {
-        follow_namespace_groups(&member, &groups, namespace_groups, &worker).await
+    let stored = systems.stored_namespace_groups.clone();
+    let state = (member.clone(), systems.files.files().groups().clone(), stored);
+    workers.add("namespace-reconciler", &state, async move |(member, groups, stored), worker| {
+        follow_namespace_groups(&member, &groups, &stored, namespace_groups, &worker).await
     });
     let state = (member.clone(), systems.files.files());
     workers.add("rebalancing-watch", &state, async |(member, files), worker| {

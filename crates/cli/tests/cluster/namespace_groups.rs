@@ -7,8 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use onefold_client::files::{AppendRequest, Condition, FilePath};
 use onefold_hypervisor::simulated;
 use onefold_image::{Image, Source};
+use onefold_types::GroupId;
 use serde_json::Value;
 
+use crate::encrypted::site::Site;
 use crate::images::{client, content, fill, reach, refuses};
 use crate::local_cluster::{LocalCluster, free_base_port, onefold};
 use crate::readme::must;
@@ -217,4 +219,28 @@ async fn what_works_across_buckets_works_across_groups() {
     must(&restored, here, "onefold backup restore $PWD/backups");
     assert_eq!(content(&reach(&restored)).await, before);
     restored.stop();
+}
+
+#[simulated]
+#[test]
+#[ignore = "slow"]
+fn a_group_moves_back_to_a_node_that_was_restarted_since_it_left() {
+    let flags = "--namespace-groups 1 --namespace-replicas 3";
+    let is_further = |group: GroupId| group.namespace_index().is_some();
+    let mut site = Site::of_three(flags);
+    site.until_held_by(is_further, &[1, 2, 3]);
+    site.add(&[4], flags);
+    site.must("onefold fs mkdir /kept; echo words >words; onefold fs put words /kept/words");
+
+    site.must("onefold node drain 3");
+    site.until_held_by(is_further, &[1, 2, 4]);
+    site.stop(3);
+    site.start(3, flags);
+    site.until("grep 'is ready' n3.log");
+    site.must("onefold node drain 3 --undo; onefold node drain 4");
+    site.until_held_by(is_further, &[1, 2, 3]);
+
+    let at_returned = "onefold --login n1/tls/admin.pem --endpoint $PEER3";
+    site.must(&format!("{at_returned} fs cat /kept/words | cmp - words"));
+    site.until("[ $(onefold status --workers | grep -c 'namespace-reconciler *idle') = 4 ]");
 }

@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use onefold_kv::testing::is_through_relay;
+use onefold_types::GroupId;
 use tempfile::TempDir;
 
 use crate::local_cluster::{TIMEOUT, free_base_port};
@@ -79,12 +80,21 @@ impl Site {
 
     /// Waits until just these nodes have a replica of any group. They are named by their numbers in the cluster.
     pub fn until_holders_are(&self, expected: &[u64]) {
+        self.until_held_by(|_| true, expected);
+    }
+
+    /// The same for some of the groups. A replica that has retired does not count.
+    pub fn until_held_by(&self, is_meant: impl Fn(GroupId) -> bool, expected: &[u64]) {
+        let is_holder = |report: &&serde_json::Value| {
+            let replicas = report["status"]["groups"].as_array().into_iter().flatten();
+            replicas.filter_map(|it| it["group"].as_u64()).map(GroupId).any(&is_meant)
+        };
         let give_up = Instant::now() + TIMEOUT;
         loop {
             let said = self.must("onefold status --output json || true");
             let status: serde_json::Value = serde_json::from_str(&said).unwrap_or_default();
             let reports = status["nodes"].as_array().into_iter().flatten();
-            let holders = reports.filter(|report| !report["status"]["groups"][0].is_null());
+            let holders = reports.filter(is_holder);
             let holders: Vec<u64> = holders.filter_map(|report| report["node"].as_u64()).collect();
             if holders == expected {
                 return;
