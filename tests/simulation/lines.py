@@ -55,9 +55,9 @@ def check(program: Program, explorer: Path, tests: Path, runs_all: bool) -> bool
                 failure = run_test(program, tests, variables, run)
             print(f"{time.monotonic() - began:5.0f} s  {run}: {failure or 'ok'}", flush=True)
             has_passed &= not failure
-        if not runs_all and measure(program).is_enough():
+        coverage = measure(program)
+        if coverage.is_enough() and not runs_all:
             break
-    coverage = measure(program)
     report(coverage)
     return coverage.is_enough() and has_passed
 

@@ -333,12 +333,7 @@ async fn everything_is_there_after_all_nodes_restarted() {
     for (seed, size) in sizes.into_iter().enumerate() {
         put(&cluster.files(1), &format!("f{size}"), &content(size, seed as u64)).await.unwrap();
     }
-    for node in 1..=3 {
-        cluster.stop(node).await;
-    }
-    for node in 1..=3 {
-        cluster.restart(node).await;
-    }
+    cluster.restart_all().await;
     for (seed, size) in sizes.into_iter().enumerate() {
         let data = get(&cluster.files(2), &format!("f{size}")).await.unwrap();
         assert!(data == content(size, seed as u64));
@@ -352,7 +347,8 @@ async fn removed_bytes_leave_the_disks() {
     let mut cluster = Cluster::start(3).await;
     put(&cluster.files(1), "x", &content(65 << 20, 1)).await.unwrap();
     // The grace is shortened only now, or it would end during an upload that a busy machine delays.
-    cluster.restart_all_with(Duration::from_millis(100)).await;
+    cluster.garbage_grace = Duration::from_millis(100);
+    cluster.restart_all().await;
     cluster.files(1).remove(BUCKET, "x").await.unwrap();
     eventually("the full chunk is gone everywhere", || async {
         let sizes = (1..=3).flat_map(|node| chunk_files(&cluster.folder(node)));
@@ -384,15 +380,17 @@ async fn a_change_of_leader_during_an_allocation_fails_no_upload() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_leader_during_an_allocation_makes_no_upload_use_copies() {
     // Copies are right when a node greets its new leader late, as it may on a busy machine.
-    eventually("a run in which only the files' last bytes are copied", || async {
+    for _ in 0..20 {
         let cluster = Cluster::start(3).await;
         cluster.set_storage("2+1").await;
         upload_while_leaders_change(&cluster, &content(4 << 20, 1)).await;
         let mut replicas = chunk_files(&cluster.folder(1));
         replicas.retain(|it| !it.file_name().unwrap().to_string_lossy().starts_with('8'));
-        replicas.iter().all(|it| it.metadata().unwrap().len() < 1 << 20).then_some(())
-    })
-    .await;
+        if replicas.iter().all(|it| it.metadata().unwrap().len() < 1 << 20) {
+            return;
+        }
+    }
+    panic!("in every run, more than the files' last bytes were copied");
 }
 
 async fn upload_while_leaders_change(cluster: &Cluster, data: &bytes::Bytes) {

@@ -39,7 +39,8 @@ pub(crate) struct Cluster {
     folders: Vec<TempDir>,
     addresses: Vec<String>,
     nodes: Vec<Option<Node>>,
-    garbage_grace: Duration,
+    /// A node takes it at its start.
+    pub(crate) garbage_grace: Duration,
     pack_after: Duration,
 }
 
@@ -206,13 +207,12 @@ impl Cluster {
         self.restart_as(node, ClusterId(1)).await.expect("a good folder");
     }
 
-    /// Stops all nodes, and starts them with another grace for garbage.
-    pub(crate) async fn restart_all_with(&mut self, garbage_grace: Duration) {
+    /// Stops all nodes, and then starts them again.
+    pub(crate) async fn restart_all(&mut self) {
         let nodes = 1..=self.nodes.len() as u64;
         for node in nodes.clone() {
             self.stop(node).await;
         }
-        self.garbage_grace = garbage_grace;
         for node in nodes {
             self.restart(node).await;
         }
