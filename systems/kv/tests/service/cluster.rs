@@ -206,7 +206,15 @@ impl Cluster {
     /// Starts a stopped node on its folder.
     pub(crate) async fn restart(&mut self, node: NodeId) {
         let place = place(node);
-        let server = Server::bind(&self.addresses[place]).await.expect("the port is free again");
+        let began = Instant::now();
+        // Another test may have the port for a while.
+        let server = loop {
+            match Server::bind(&self.addresses[place]).await {
+                Ok(server) => break server,
+                Err(error) => assert!(began.elapsed() < LONG, "{error}"),
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        };
         self.nodes[place] = Some(self.run(place, server));
     }
 }
