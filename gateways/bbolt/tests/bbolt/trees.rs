@@ -49,12 +49,18 @@ fn pairs_that_a_file_cannot_hold_are_refused() {
     bucket.put(b"l", b"").unwrap();
 }
 
+/// Up to 6,000 bytes that count on from some number, since drawing each of them would take most of the test's time.
+fn value() -> impl Strategy<Value = Vec<u8>> {
+    let counting = |(first, length)| (first..).flat_map(u32::to_le_bytes).take(length).collect();
+    (0..u32::MAX / 2, 0..6000_usize).prop_map(counting)
+}
+
 proptest! {
     #[test]
     fn any_pairs_are_read_back(
         keys in prop::collection::btree_map(
             prop::collection::vec(any::<u8>(), 1..600),
-            prop::collection::vec(any::<u8>(), 0..6000),
+            value(),
             0..120,
         ),
         buckets in 1_usize..4,
