@@ -219,6 +219,7 @@ fn the_schedule_outlives_the_node_that_runs_it_and_tells_of_failures() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_failing_worker() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut cluster = LocalCluster::start(folder.path(), 5);

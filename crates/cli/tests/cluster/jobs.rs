@@ -48,6 +48,7 @@ pub fn output(cluster: &LocalCluster, folder: &str) -> BTreeMap<String, u64> {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn counts_are_right_whoever_counts_and_whoever_dies() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

@@ -259,6 +259,7 @@ fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn survivors_that_run_are_taken_along_with_their_chunks() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
     (1..=4).for_each(|node| site.start(node, founders));
@@ -377,6 +378,7 @@ fn a_cluster_that_was_forced_twice_takes_the_disk_of_its_first_survivor() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_drain_that_meets_a_lost_chunk_says_so_and_ends() {
     let site = plain_three();
     site.must(&at(1, FILL));

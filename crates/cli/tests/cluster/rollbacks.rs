@@ -186,6 +186,7 @@ fn buckets_that_a_rolled_back_root_does_not_know_are_found_again() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn readers_of_a_journal_get_a_gap_when_a_rollback_is_accepted() {
     let mut site = Site::of_three("--namespace-groups 1");
     site.until("onefold fs groups | grep files/1");

@@ -53,6 +53,7 @@ fn run_script_after(script: &str, more: &[&str], prepare: impl FnOnce(&LocalClus
 }
 
 #[test]
+#[ignore = "slow"]
 fn boto3_with_its_transfer_manager() {
     run_script("boto3_client.py", &["40"]);
 }

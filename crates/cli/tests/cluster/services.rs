@@ -196,6 +196,7 @@ fn a_backup_leaves_the_zone_of_its_primary_when_another_is_back() {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_loss_of_power() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

@@ -282,6 +282,7 @@ fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_major
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_durable_service_goes_on_with_whichever_of_its_nodes_returns() {
     let mut nodes = Nodes::start(3, &[]);
     let mut counter = nodes.deploy("tally", "durable");

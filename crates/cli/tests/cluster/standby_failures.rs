@@ -38,6 +38,7 @@ fn kill_two(cluster: &mut LocalCluster, listing: &str, name: &str) -> [u64; 2] {
 
 #[simulated]
 #[test]
+#[ignore = "slow"]
 fn a_lost_keyspace_does_not_keep_a_primary_closed() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();

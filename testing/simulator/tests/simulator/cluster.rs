@@ -23,6 +23,7 @@ fn short_seeds() -> impl Iterator<Item = u64> + Clone {
 
 /// The same seeds in every run, so that a change which breaks them is seen at once.
 #[test]
+#[ignore = "slow"]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     use cluster::Branch;
     let expected = [

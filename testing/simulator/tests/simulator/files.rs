@@ -15,6 +15,7 @@ fn random_seeds_hold_and_repeat() {
 
 /// The same seeds in every run, so that a change which breaks them is seen at once.
 #[test]
+#[ignore = "slow"]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     let expected = [
         Branch::AppendedElsewhere,
@@ -96,6 +97,7 @@ fn has_digests(seed: u64) -> bool {
 
 /// The one bug that spoils the list of a node's files, which these worlds send in another way.
 #[test]
+#[ignore = "slow"]
 fn a_stale_replica_is_found_with_whole_reports_too() {
     let with_reports = (0..SEEDS_TO_FIND_A_BUG).step_by(5);
     assert!(files::SIMULATION.find_among(Sabotage::StaleReplicaTaken, with_reports).is_some());

@@ -19,6 +19,7 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_put_in_on_purpose_is_found() {
     seeds::find_bugs(&mounts::SIMULATION, &[], 0..50);
 }

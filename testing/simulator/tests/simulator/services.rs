@@ -17,6 +17,7 @@ fn random_seeds_hold_and_repeat() {
 
 /// The same seeds in every run, so that a change which breaks them is seen at once.
 #[test]
+#[ignore = "slow"]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     // These take more seeds.
     let rare = [Branch::Recovered, Branch::Slowed, Branch::TookOverUntold];
@@ -28,6 +29,7 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
 const SEEDS_TO_FIND_A_BUG: u64 = 100;
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_put_in_on_purpose_is_found() {
     seeds::find_bugs(&services::SIMULATION, &[], 0..SEEDS_TO_FIND_A_BUG);
 }

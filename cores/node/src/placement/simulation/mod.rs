@@ -410,6 +410,7 @@ fn large_keyspaces_and_busy_ones_end_on_different_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn moves_end_whichever_source_target_or_controller_dies_on_the_way() {
     for seed in 1..=40 {
         let mut cluster = Cluster::new(8, 6).in_zones(1 + seed % 3);

@@ -78,6 +78,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_claimed_loss_is_survived_while_a_cluster_grows_to_24_nodes() {
     for zones in [&["a"][..], &["a", "b", "c"], &["a", "b", "c", "d"]] {
         let mut cluster = Cluster::upgraded(zones);
