@@ -83,7 +83,7 @@ impl Site {
         self.until_held_by(|_| true, expected);
     }
 
-    /// The same for some of the groups. A replica that has retired does not count.
+    /// Waits until just these nodes have a replica of a group that is meant. A retired replica does not count.
     pub fn until_held_by(&self, is_meant: impl Fn(GroupId) -> bool, expected: &[u64]) {
         let is_holder = |report: &&serde_json::Value| {
             let replicas = report["status"]["groups"].as_array().into_iter().flatten();

@@ -39,7 +39,7 @@ pub(crate) struct Cluster {
     folders: Vec<TempDir>,
     addresses: Vec<String>,
     nodes: Vec<Option<Node>>,
-    /// A node takes it at its start.
+    /// How long garbage is kept. A change takes effect at a node's next start.
     pub(crate) garbage_grace: Duration,
     pack_after: Duration,
 }

@@ -379,7 +379,7 @@ impl Cluster {
     pub(crate) async fn try_restart(&mut self, node: NodeId) -> Result<(), HostError> {
         let place = node.get() as usize - 1;
         assert!(self.nodes[place].is_none(), "node {node} runs");
-        // Another test may have the port for a while, or a process that one is just starting.
+        // Another test may have the port for a while. So may a child process, until it has started.
         let bind = || async { Server::bind(&self.addresses[place]).await.ok() };
         let server = eventually("the port is free again", bind).await;
         self.nodes[place] = Some(self.run(place, server)?);
