@@ -56,7 +56,7 @@ jobs:
       fail-fast: false
       matrix:
         step: [demo, torture_sizes, torture_faults, torture_workloads, explore, planted, coverage, released,
-          ignored_clients, ignored_jobs, ignored_security, ignored_mounts, ignored_clusters, ignored_others,
+          ignored_clients, ignored_jobs, ignored_security, ignored_mounts, ignored_clusters, ignored_models, ignored_others,
           languages, frameworks, relay, zones, kernel, upgrade, packages, console, manual, simulators, properties, fuzz]
     container:
       image: rust:1.100-bookworm

@@ -14,6 +14,7 @@ fn with_plaintext_node() -> Site {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_examples_of_help_that_need_only_a_local_cluster_run() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start_with(folder.path(), 3, free_base_port(), &["--zones", "3"]);

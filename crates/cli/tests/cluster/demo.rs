@@ -19,6 +19,7 @@ fn small_input() -> TempDir {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_demo_counts_right_and_its_service_answers_through_the_death_of_its_primary() {
     let folder = small_input();
     let output = onefold()

@@ -30,6 +30,7 @@ fn run_locally(tests: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_pages_run_as_they_stand() {
     let Some(python) = python() else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -41,6 +41,7 @@ fn the_tree_that_a_mount_wrote_at_level_3_is_read_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_backup_of_level_4_is_read_back() {
     check("level4.py", &["--only-backup"]);
 }

@@ -42,6 +42,7 @@ fn build(cluster: &LocalCluster, folder: &Path, commands: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_minutes_lead_to_a_service_that_survives() {
     if onefold_untested::program("curl").is_none() {
         return;

@@ -73,6 +73,7 @@ fn write(path: &Path, bytes: &[u8]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn the_aws_cli_copies_lists_syncs_and_removes() {
     with_aws(|aws| {
         let folder = aws.home.path().join("data");
@@ -108,6 +109,7 @@ async fn the_aws_cli_copies_lists_syncs_and_removes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn the_aws_cli_understands_the_single_operations() {
     with_aws(|aws| {
         let path = write(&aws.home.path().join("file"), b"0123456789");

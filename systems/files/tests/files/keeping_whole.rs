@@ -128,6 +128,7 @@ async fn wait_until_all_hold_the_same(files: &dyn FileSystem) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_node_that_returns_keeps_what_it_has_and_gets_what_it_missed() {
     let mut cluster = Cluster::start(3).await;
     put(&cluster.files(3), "before", &content(70 << 20, 1)).await.unwrap();
@@ -184,6 +185,7 @@ async fn the_chunks_of_a_node_under_maintenance_are_not_copied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_new_node_fills_up_and_then_nothing_moves() {
     let mut cluster = Cluster::start(4).await;
     cluster.stop(4).await;

@@ -14,6 +14,7 @@ use crate::cluster::{BUCKET, Cluster, chunk_files, content, eventually, get, put
 const GRACE: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_upload_goes_on_at_one_node_after_the_other() {
     let mut cluster = Cluster::start(3).await;
     let data = content((30 << 20) + 12_345, 1);

@@ -378,6 +378,7 @@ async fn a_change_of_leader_during_an_allocation_fails_no_upload() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_change_of_leader_during_an_allocation_makes_no_upload_use_copies() {
     // Copies are right when a node greets its new leader late, as it may on a busy machine.
     for _ in 0..20 {

@@ -58,6 +58,7 @@ fn an_image_has_only_the_changed_chunks_anew() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_change_is_copied_as_a_whole() {
     let (mut robot, _) = start(&engine(), ROBOT);
     let (mut other, _) = start(&untracked_engine(), ROBOT);

@@ -7,6 +7,7 @@ use onefold_mapreduce::{Counters, Demands, Setting};
 use super::TestJob;
 
 #[test]
+#[ignore = "slow"]
 fn a_failure_names_its_file_and_record() {
     let cases = [
         ("error", "failed: no good"),
@@ -35,6 +36,7 @@ fn a_failure_names_its_file_and_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn skipped_records_are_kept_and_leave_no_other_trace() {
     let Some(mut job) = TestJob::example("faulty") else { return };
     job.write("in/a", format!("panic\ntrap\n{}error", "fine\n".repeat(10_000)));

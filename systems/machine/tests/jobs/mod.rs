@@ -118,6 +118,7 @@ fn a_module_counts_like_the_native_job_and_like_a_map() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_table_is_joined_sorted_and_compressed() {
     let Some(mut job) = TestJob::example("top_orders") else { return };
     job.write("in/a.csv", "total;note;city;id\n9.5;\"two\nlines\";Lyon;1\n-7;;Oslo;2\n1;;Ys;3\n");
@@ -144,6 +145,7 @@ fn a_table_is_joined_sorted_and_compressed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_key_may_have_more_values_than_fit_into_memory() {
     let Some(mut job) = TestJob::example("sums") else { return };
     job.limit_memory(2 << 20);

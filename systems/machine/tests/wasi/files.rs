@@ -32,11 +32,13 @@ fn check_calls(target: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_file_calls_of_preview_1_follow_posix() {
     check_calls("wasm32-wasip1");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_file_calls_of_preview_2_follow_posix() {
     check_calls("wasm32-wasip2");
 }

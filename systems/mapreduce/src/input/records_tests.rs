@@ -165,6 +165,7 @@ fn parquet_file(column: &str, values: &[i32], definitions: &[i16], repetitions: 
 const PARQUET: [(Setting, &str); 2] = [(Table, "parquet"), (Columns, "a")];
 
 #[test]
+#[ignore = "slow"]
 fn lists_of_older_writers_of_parquet_read_at_any_cut() {
     for (column, list) in [
         ("repeated int32 a;", "[1,2]"),

@@ -14,6 +14,7 @@ fn random_seeds_hold_and_repeat() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     seeds::reach(&buckets::SIMULATION, 0..60, Branch::ALL, |run, it| run.totals.coverage.count(it));
 }

@@ -47,6 +47,7 @@ fn the_same_seed_gives_the_same_run() {
 const SEEDS_TO_FIND_A_BUG: u64 = 2000;
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_put_in_on_purpose_is_found() {
     let hints = [
         (Sabotage::ForgetVote, 6),

@@ -48,6 +48,7 @@ fn c_with_its_library() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rust_with_its_library() {
     if !rust_target("wasm32-wasip1") {
         return;
