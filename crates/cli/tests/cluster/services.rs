@@ -4,9 +4,10 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use onefold_hypervisor::simulated;
+use onefold_hypervisor::{Machine, Order, simulated};
 use serde_json::Value;
 
+use crate::encrypted::site::Site;
 use crate::local_cluster::{LocalCluster, TIMEOUT, free_base_port};
 
 pub const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
@@ -216,6 +217,42 @@ fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_lo
     service.wait_for_backup();
     service.counts(2, 7);
     cluster.stop();
+}
+
+/// A node resumes its services soon after it is ready, and a slow disk draws that out. Each shutdown comes a little
+/// later than the last.
+#[simulated]
+#[test]
+fn a_shutdown_while_a_service_resumes_loses_nothing() {
+    const SYNC_TIME: Duration = Duration::from_millis(200);
+    let mut site = Site::new();
+    let port = site.base_port + 60;
+    // Node 1 adds its number to the port.
+    let address = format!("127.0.0.1:{}", port + 1);
+    let start = |site: &mut Site| {
+        Order::StartOn(Machine(1)).give();
+        site.start(1, "");
+        Order::StartOn(Machine::default()).give();
+        site.until("grep 'is ready' n1.log");
+    };
+    start(&mut site);
+    site.must(&format!(
+        "onefold --endpoint $PEER1 service deploy {COUNTER} --name counter --port {port}"
+    ));
+    assert_eq!(ask(&address, ""), "1\n");
+    site.stop(1);
+
+    Order::SetSyncTime(Machine(1), SYNC_TIME).give();
+    for syncs in [0, 1, 6] {
+        start(&mut site);
+        std::thread::sleep(SYNC_TIME * syncs);
+        site.stop(1);
+    }
+
+    start(&mut site);
+    assert_eq!(ask(&address, ""), "2\n");
+    let status = site.must("onefold --endpoint $PEER1 service status counter");
+    assert!(!status.contains("begun anew"), "{status}");
 }
 
 #[simulated]

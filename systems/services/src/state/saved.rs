@@ -63,21 +63,20 @@ impl SavedStates {
         }
     }
 
-    /// Makes a state that was kept as a member of this epoch one of the epoch before.
-    pub(crate) fn move_to_previous_epoch(
+    /// Files a state under another epoch, durably. It may be the same one, which makes an earlier attempt durable.
+    pub(crate) fn renumber(
         &self,
         deployment: &Deployment,
-        epoch: Epoch,
+        from: Epoch,
+        to: Epoch,
     ) -> io::Result<()> {
-        let (path, aged) = (self.path(deployment, epoch), self.path(deployment, epoch.before()));
-        match onefold_disk::rename(&path, &aged) {
-            // A process that died may have renamed it without a sync.
-            Err(error) if error.kind() == io::ErrorKind::NotFound && aged.exists() => {
-                onefold_disk::sync_folder(&self.folder)
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            renamed => renamed,
-        }
+        onefold_disk::rename(&self.path(deployment, from), &self.path(deployment, to))
+    }
+
+    /// Durably removes the states with which a member could resume in this epoch: its own, and that of the one before.
+    pub(crate) fn remove(&self, deployment: &Deployment, epoch: Epoch) -> io::Result<()> {
+        onefold_disk::remove_file(&self.path(deployment, epoch.before()))?;
+        onefold_disk::remove_file(&self.path(deployment, epoch))
     }
 
     /// Removes the files whose names `is_present` does not accept.
@@ -151,15 +150,17 @@ mod tests {
         assert!(states.read(&bank, Epoch(1)).is_none());
     }
 
-    /// A shutdown in epoch 3, an activation, and a shutdown in epoch 4; a step that fails is run again, as by the
-    /// next process. A power loss leaves whole states, of the epochs of the last acknowledged step or of the next.
+    /// A shutdown in epoch 2, an activation in epoch 3, and a shutdown in epoch 4; a step that fails is run again, as by
+    /// the next process. A power loss leaves whole states, of the epochs of the last acknowledged step or of the next.
     fn power_loss(vault: &Vault, root: &Path, recording: Recording) -> Result<usize, Violation> {
-        const EPOCHS: [&[u64]; 4] = [&[], &[3], &[2], &[2, 4]];
+        const EPOCHS: [&[u64]; 5] = [&[], &[2], &[3], &[], &[4]];
         let open = |root: &Path| SavedStates::new(vault.clone(), root.join("services/states"));
         let (states, bank, base) = (open(root), deployment("bank"), base());
-        let steps: [&dyn Fn() -> io::Result<()>; 3] = [
-            &|| states.save(&bank, Epoch(3), &base),
-            &|| states.move_to_previous_epoch(&bank, Epoch(3)),
+        let saved_epoch = || Epoch(if states.path(&bank, Epoch(3)).exists() { 3 } else { 2 });
+        let steps: [&dyn Fn() -> io::Result<()>; 4] = [
+            &|| states.save(&bank, Epoch(2), &base),
+            &|| states.renumber(&bank, saved_epoch(), Epoch(3)),
+            &|| states.remove(&bank, Epoch(3)),
             &|| states.save(&bank, Epoch(4), &base),
         ];
         for step in steps {
@@ -195,7 +196,7 @@ mod tests {
     #[test]
     fn a_step_that_is_repeated_after_any_failed_sync_is_durable() {
         // More than the workload has.
-        for sync in 0..10 {
+        for sync in 0..12 {
             let root = scratch_folder();
             power_loss(
                 &Vault::default(),

@@ -1,6 +1,7 @@
 //! Starts a service that no node runs: for the first time, after a graceful shutdown, or from a snapshot.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use crate::host::{Start, StartRole};
 use crate::methods::{Holds, NOTHING};
 use crate::modules::ModuleLoader;
 use crate::state::journal::Journal;
+use crate::state::saved::SavedStates;
 use crate::state::{snapshots, transfer};
 use crate::store::{Deployment, FAILS_AT_START, LOG_GIVEN_UP, LOG_UNUSABLE};
 
@@ -73,22 +75,20 @@ impl Supervisor {
         let has_everything = is_first || saved.is_some() || journal.is_some();
         let may_reseed = context.has(Feature::Reseed).await;
         let may_reseed = may_reseed.ok_or("the cluster's format level is not known yet")?;
+        let saved_epoch = saved.as_ref().map(|(epoch, _)| *epoch);
         let local = match saved {
-            Some(base) => Some(transfer::install(context, deployment, base).await?),
+            Some((_, base)) => Some(transfer::install(context, deployment, base).await?),
             None if is_first => Some(initial_service(context, deployment).await?),
             None => None,
         };
         if self.leaves.load(Ordering::Relaxed) {
             return Ok(());
         }
-        if !is_first {
-            // Should this node die, it must not take what it kept for the state of the next view.
-            let (states, deployment, epoch) = (self.states.clone(), deployment.clone(), view.epoch);
-            let aging = tokio::task::spawn_blocking(move || {
-                states.move_to_previous_epoch(&deployment, epoch)
-            });
-            let aged = aging.await.map_err(|_| "its state on this node's disk is in the way")?;
-            aged.map_err(|error| format!("its state on this node's disk is in the way: {error}"))?;
+        let epoch = view.epoch;
+        if let Some(from) = saved_epoch {
+            // Should this node stop from here on, the saved state is valid in this view and in the next.
+            self.change_saved(deployment, move |states, it| states.renumber(it, from, epoch))
+                .await?;
         }
         let asked_at = context.now();
         if context.store.replace(&deployment.name, *view, next).await != Some(next) {
@@ -116,8 +116,23 @@ impl Supervisor {
             Some(Cause::Anew { seed })
         };
         let role = StartRole::Primary { view: next, asked_at, first_entry };
-        self.host(deployment.clone(), Start { service, log, role, journal });
+        let Some(admission) = self.admit().await else { return Ok(()) };
+        // The first answer outdates the saved state, which must not come back after a crash.
+        self.change_saved(deployment, move |states, it| states.remove(it, epoch)).await?;
+        self.host(&admission, deployment.clone(), Start { service, log, role, journal });
         Ok(())
+    }
+
+    /// Changes the files of a service's saved states, on a thread that may block.
+    async fn change_saved(
+        &self,
+        deployment: &Deployment,
+        change: impl FnOnce(&SavedStates, &Deployment) -> io::Result<()> + Send + 'static,
+    ) -> Result<(), String> {
+        let (states, deployment) = (self.states.clone(), deployment.clone());
+        let changing = tokio::task::spawn_blocking(move || change(&states, &deployment));
+        let changed = changing.await.unwrap_or_else(|panic| Err(panic.into()));
+        changed.map_err(|error| format!("its state on this node's disk is in the way: {error}"))
     }
 
     /// Empties a log that a person has given up, so that the next attempt begins with the last snapshot.
@@ -134,16 +149,16 @@ impl Supervisor {
         Ok(())
     }
 
-    /// The state that this node saved when it was stopped as a member of this view.
-    async fn saved_state(&self, deployment: &Deployment, view: View) -> Option<Base> {
+    /// The state that this node saved when it was stopped as a member of this view, and the epoch of its file.
+    async fn saved_state(&self, deployment: &Deployment, view: View) -> Option<(Epoch, Base)> {
         let View { epoch, primary, .. } = view;
         // Who was to lead, and stopped before it heard of that, has answered nobody since.
         let is_unheard = primary == self.context.node;
         let before = epoch.before();
         let (states, deployment) = (self.states.clone(), deployment.clone());
         let reading = tokio::task::spawn_blocking(move || {
-            let saved = states.read(&deployment, epoch);
-            saved.or_else(|| states.read(&deployment, before).filter(|_| is_unheard))
+            let read = |epoch| Some((epoch, states.read(&deployment, epoch)?));
+            read(epoch).or_else(|| read(before).filter(|_| is_unheard))
         });
         reading.await.ok().flatten()
     }

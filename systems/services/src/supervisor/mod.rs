@@ -20,7 +20,7 @@ use onefold_replica::{LivenessMap, LivenessWatch};
 use onefold_types::NodeId;
 use onefold_worker::spawn;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{RwLock, RwLockReadGuard, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use self::roster::Roster;
@@ -48,6 +48,8 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node is not asked again to take a replica after it failed to.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
 
+const STOPS: &str = "this node stops";
+
 /// Who leads the system group, as far as a node knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SystemLeader {
@@ -66,6 +68,11 @@ enum Work {
     AddBackup,
     ReplaceBackup,
     Appoint,
+}
+
+/// The right to begin a replica. A graceful shutdown waits until it is dropped, and so saves that replica's state.
+struct Admission<'a> {
+    _shared: RwLockReadGuard<'a, ()>,
 }
 
 /// The replicas of a node, and what it takes to keep them.
@@ -97,6 +104,8 @@ pub(crate) struct Supervisor {
     pub(crate) states: SavedStates,
     /// Whether this node stops: then it takes up nothing more.
     leaves: AtomicBool,
+    /// Each [`Admission`] holds it for reading.
+    admissions: RwLock<()>,
 }
 
 impl Supervisor {
@@ -128,6 +137,7 @@ impl Supervisor {
             logs,
             states,
             leaves: AtomicBool::new(false),
+            admissions: RwLock::default(),
         })
     }
 
@@ -392,8 +402,14 @@ impl Supervisor {
         member.promise(None);
     }
 
+    /// Admits a new replica, unless this node stops.
+    async fn admit(&self) -> Option<Admission<'_>> {
+        let admission = Admission { _shared: self.admissions.read().await };
+        (!self.leaves.load(Ordering::Relaxed)).then_some(admission)
+    }
+
     /// Runs a replica on this node, in the place of one that was there and gives way.
-    pub(crate) fn host(&self, deployment: Deployment, start: Start) -> Option<Arc<Member>> {
+    fn host(&self, _: &Admission<'_>, deployment: Deployment, start: Start) -> Option<Arc<Member>> {
         let name = deployment.name.clone();
         let (StartRole::Primary { view, .. } | StartRole::Backup { view }) = start.role;
         self.watched.add(view.primary, Duration::ZERO);
@@ -428,9 +444,6 @@ impl Supervisor {
         view: View,
         base: Base,
     ) -> Result<Option<Installed>, String> {
-        if self.leaves.load(Ordering::Relaxed) {
-            return Err("this node stops".to_owned());
-        }
         let journal = match deployment.mode {
             Mode::Pair => None,
             Mode::Durable => self.journal(&self.catalog.await_known(&deployment).await?).await?,
@@ -438,7 +451,8 @@ impl Supervisor {
         let service = transfer::install(&self.context, &deployment, base).await?;
         let log = Log::after(service.mark());
         let start = Start { service, log, role: StartRole::Backup { view }, journal };
-        let member = self.host(deployment, start);
+        let admission = self.admit().await.ok_or(STOPS)?;
+        let member = self.host(&admission, deployment, start);
         Ok(member.and_then(|member| member.installed()))
     }
 
@@ -452,6 +466,7 @@ impl Supervisor {
     /// next start.
     pub(crate) async fn leave(&self) {
         self.leaves.store(true, Ordering::Relaxed);
+        drop(self.admissions.write().await);
         let members = self.all();
         let handing =
             members.iter().filter(|it| it.leads() && it.has_backup()).map(|member| async {

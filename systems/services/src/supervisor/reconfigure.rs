@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use onefold_pair::{Base, Cause, Log, Mode, View};
 use onefold_types::service_options::COMPUTE_SECONDS_MAX;
 
-use super::{Supervisor, Work};
+use super::{STOPS, Supervisor, Work};
 use crate::catalog::Known;
 use crate::host::{Member, Start, StartRole};
 use crate::placement::log_shard;
@@ -116,7 +116,8 @@ impl Supervisor {
         let first_entry = service.calls().next().map(|_| Cause::TakeOver);
         let log = Log::after(service.mark());
         let role = StartRole::Primary { view: *view, asked_at, first_entry };
-        self.host(deployment.clone(), Start { service, log, role, journal });
+        let admission = self.admit().await.ok_or(STOPS)?;
+        self.host(&admission, deployment.clone(), Start { service, log, role, journal });
         Ok(())
     }
 }
