@@ -15,6 +15,7 @@ use crate::command::{self, PATIENCE, Said};
 use crate::node::{Node, Port};
 use crate::outages::Outages;
 use crate::plan::Plan;
+use crate::run::must_at;
 
 const READY_TIME_MAX: Duration = Duration::from_mins(2);
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -104,7 +105,11 @@ impl Site {
     pub(crate) async fn invite(&self) -> anyhow::Result<String> {
         let mut joining = format!("--join {}", self.addresses());
         if self.plan.has_tls {
-            let token = self.ask("node invite").await?.success()?;
+            let token = match self.ask("node invite").await?.success() {
+                Ok(token) => token,
+                // The outage of an earlier command may have taken the majority away.
+                Err(_) => must_at(self, "node invite").await?,
+            };
             joining = format!("{joining} --token {}", token.trim());
         }
         Ok(joining)
